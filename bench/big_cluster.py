@@ -63,7 +63,7 @@ def main() -> None:
         real, started_at = backend_adapter.connect_kube_executor(lab, Path(folder), patch), lab.now()
         plan = build_plan(PlanRequest("guarded", "replace", "node2", "node3"), real.view(), real.files)
         attempt = MonitoredExecutor(real, plan=plan).attempt(plan)
-        print(f"{attempt.how} after {lab.now() - started_at:.0f} s of cluster time {attempt.reason}")
+        print(f"{attempt.outcome} after {lab.now() - started_at:.0f} s of cluster time {attempt.reason}")
     print(f"{totals['requests']} requests, {totals['bytes'] / 1e6:.1f} MB, {totals['lists']} cluster-wide lists")
 
 

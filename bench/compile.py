@@ -20,7 +20,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.util.compiled import CHECKSUMS, COMPLETE, PACKAGES, ROOT, format_checksums, is_fresh
+from harness.util.compiled import CHECKSUMS, COMPLETION_MARKER, PACKAGES, ROOT, format_checksums, is_fresh
 
 HOT_MODULES = {
     "fake_raft": "*",
@@ -67,7 +67,7 @@ with ParallelCompile("COMPILE_JOBS"):
 
 def is_stale(target: Path) -> bool:
     """Return whether ``target`` is missing, incomplete, or built from other sources or another version of this file."""
-    return not is_fresh(target) or (target / COMPLETE).read_bytes() != Path(__file__).read_bytes()
+    return not is_fresh(target) or (target / COMPLETION_MARKER).read_bytes() != Path(__file__).read_bytes()
 
 
 def _sources(target: Path) -> list[str]:
@@ -118,7 +118,7 @@ def compile_into(target: Path) -> None:
     for path in sources:
         # Restore the original source for tracebacks and the staleness check.
         shutil.copyfile(ROOT / path, target / path)
-    shutil.copyfile(__file__, target / COMPLETE)
+    shutil.copyfile(__file__, target / COMPLETION_MARKER)
 
 
 def build_for_wheel(target: Path) -> None:

@@ -119,7 +119,7 @@ class StateRecorder(RunRecorder):
     def __init__(self, case: Case, lab: LabExecutor) -> None:
         super().__init__()
         self._lab = lab
-        self._messages = single_run.role_letters(case.wanted, lab.view())
+        self._messages = single_run.role_abbreviations(case.wanted, lab.view())
         self._step = 0
         self._terms: dict[Database, int] = {}
         self.states: dict[str, None] = {}

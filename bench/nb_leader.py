@@ -35,7 +35,7 @@ class AlwaysListed(orders.OrderSearch):
 
     def list_moves(self, state: orders.ModelState) -> list[orders.ModelStep]:
         moves = super().list_moves(state)
-        everyone = state.nb | self.after
+        everyone = state.nb | self.target_members
         if state.held and everyone != state.listed and state.nb == state.sb:
             moves.append(
                 self._apply_command(orders.ModelCommand(orders.CommandKind.LIST, everyone), state, listed=everyone)
@@ -71,7 +71,7 @@ class Meter(ExecutorWrapper):
 
     def view(self) -> ClusterView:
         view = self.inner.view()
-        margin, elapsed, self._last = Forecast.from_view(view).worst, view.at - self._last, view.at
+        margin, elapsed, self._last = Forecast.from_view(view).worst_margin, view.at - self._last, view.at
         self.result.seconds += elapsed
         self.result.no_quorum += elapsed * (margin < 0)
         self.result.no_tolerance += elapsed * (margin == 0)

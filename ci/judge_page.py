@@ -31,7 +31,7 @@ from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.search import shrink
 from harness.rehearsal.search.single_faults import find_injection_points, pseudorandom_order, single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import FailureGroup, RehearsalTally, cells
+from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
 from harness.report.rehearsal_text import replay_command, subject
 from harness.util.quoting import clean
 
@@ -108,7 +108,7 @@ def run_cases(procedures: Sequence[ProcedureMeasurement], jobs: int) -> None:
 def print_progress(label: str, procedures: Sequence[ProcedureMeasurement], seconds: float) -> None:
     runs = sum(measurement.tally.runs for measurement in procedures)
     tried = sum(len(measurement.tally.tried) for measurement in procedures)
-    possible = sum(len(cells(measurement.plans)) for measurement in procedures)
+    possible = sum(len(fault_step_combinations(measurement.plans)) for measurement in procedures)
     covered = f"covered {tried} of {possible} combinations of step and fault"
     print(f"{label}: {runs} runs in {seconds:.0f} s ({runs / seconds:.1f} per second); {covered}", flush=True)
 
@@ -121,9 +121,9 @@ def minimize_failures(procedures: Sequence[ProcedureMeasurement], jobs: int) -> 
     ]
     minimize = partial(shrink.shrink, runs=SHRINK_RUNS)
     for failure, shrunk in zip(
-        failures, worker_pool.ordered_map(minimize, [failure.shortest for failure in failures], jobs), strict=True
+        failures, worker_pool.ordered_map(minimize, [failure.shortest_run for failure in failures], jobs), strict=True
     ):
-        failure.shortest = shrunk.summary
+        failure.shortest_run = shrunk.summary
     print(f"minimized {len(failures)} failing cases in {time.monotonic() - started_at:.0f} s", flush=True)
 
 
@@ -176,9 +176,9 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
         "laidWays": [
             {
                 "what": clean(failure.words),
-                "excuse": failure.excuse,
+                "excuse": failure.attribution_reason,
                 "runs": failure.count,
-                "faults": dict(failure.troubles.most_common()),
+                "faults": dict(failure.fault_counts.most_common()),
             }
             for failure in tally.attributed_failures
         ],
@@ -186,13 +186,13 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
 
 
 def _serialize_failure(failing: FailureGroup) -> dict[str, Any]:
-    case = failing.shortest.case
+    case = failing.shortest_run.case
     arguments = ReplayArguments(subject(case))
     return {
         "end": failing.verdict.value,
         "what": clean(failing.words),
         "runs": failing.count,
-        "faults": dict(failing.troubles.most_common()),
+        "faults": dict(failing.fault_counts.most_common()),
         "replay": replay_command(case, arguments),
         "ovsdb": replay_command(case, arguments, "ovsdb"),
     }

@@ -108,13 +108,13 @@ def _mutants(data: Mapping[str, Mapping[str, Any]]) -> dict[str, MutantResult]:
 def record_from_score(score: MutationScore, cpu: float) -> SubjectRecord:
     """Convert a measured ``score`` to a record, keeping the order of its mutants."""
     mutants = {}
-    for outcome in score.fates:
+    for outcome in score.results:
         run = (
-            (outcome.ground, (*map(str, outcome.case.hits),), outcome.case.seed)
-            if outcome.how in (RUN, MONITOR)
+            (outcome.cluster_name, (*map(str, outcome.case.hits),), outcome.case.seed)
+            if outcome.outcome in (RUN, MONITOR)
             else ()
         )
-        mutants[outcome.mutation] = MutantResult(outcome.how, outcome.by, outcome.runs, *run)
+        mutants[outcome.mutation] = MutantResult(outcome.outcome, outcome.reason, outcome.runs, *run)
     return SubjectRecord(score.label, round(cpu, 1), mutants)
 
 

@@ -63,7 +63,7 @@ def replay_test_prefixes(entry: corpus.CorpusEntry, backend: str) -> list[str]:
             continue
         if replay.kind == "rehearsal":
             suffix = "" if "ovsdb" in replay.backends else "_in_simulator_only"
-            names = [f"{entry.name}-{number}-{rehearsal.procedure}" for rehearsal in replay.tries]
+            names = [f"{entry.name}-{number}-{rehearsal.procedure}" for rehearsal in replay.procedure_replays]
             prefixes += [
                 f"{CORPUS}::test_known_failure_gives_expected_verdict{suffix}[{backend}-{name}]" for name in names
             ]

@@ -14,7 +14,7 @@ from typing import TypeVar
 from fake_kube import api_errors, resources, selectors, templates
 from fake_kube.objects import (
     HASH_LABEL,
-    NEW_POD,
+    NEW_POD_STATUS,
     REVISION_LABEL,
     DaemonSet,
     Deployment,
@@ -102,13 +102,13 @@ class Api:
 
     # -- time and choices ---------------------------------------------------------------------------------------
 
-    def later(self, delay: float, callback: Callable[[], None]) -> Timer:
+    def call_later(self, delay: float, callback: Callable[[], None]) -> Timer:
         return self.timers.later(delay, callback)
 
     def choose_delay(self, name: str) -> float:
         return choose_delay(self.choices, name)
 
-    def pick(self, name: str, n: int) -> int:
+    def choose_index(self, name: str, n: int) -> int:
         """Make the nondeterministic decision ``name``, and return a number in ``range(n)``.
 
         If ``n`` is 1, return 0 without querying the source of decisions.
@@ -141,7 +141,7 @@ class Api:
         """Return the pods owned by the ReplicaSet or DaemonSet ``owner``."""
         return self._owned.get(owner, {}).values()
 
-    def next_available(self, pods: Iterable[Pod], min_ready_seconds: float) -> float | None:
+    def next_availability_time(self, pods: Iterable[Pod], min_ready_seconds: float) -> float | None:
         """Return the seconds until the next of these Ready pods becomes available, or None if none is waiting."""
         since = [pod.ready_since for pod in pods if pod.active and pod.ready and pod.ready_since is not None]
         waits = [ready + min_ready_seconds - self.now() for ready in since]
@@ -166,12 +166,12 @@ class Api:
             "ownerReferences": [owner_reference(owner)],
         }
         spec = spec if target is None else pin_to_node(spec, target)
-        self.store.put({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": NEW_POD})
+        self.store.put({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": NEW_POD_STATUS})
 
     def validate_pod(self, old: Object | None, new: Object) -> Object:
         """Validate a Pod written by a client, and return the object to store."""
         if old is None:
-            return {**new, "status": NEW_POD}
+            return {**new, "status": NEW_POD_STATUS}
         if _immutable_fields(new["spec"]) != _immutable_fields(old["spec"]):
             cause = "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`"
             raise api_errors.invalid(resources.PODS, new["metadata"]["name"], cause)

@@ -77,7 +77,7 @@ class Cluster(Api):
         machine = self._require_node(node)
         if not machine.alive:
             return False
-        self._nodes.down(machine, frozen=frozen)
+        self._nodes.stop_machine(machine, frozen=frozen)
         return True
 
     def node_up(self, node: str) -> bool:
@@ -85,7 +85,7 @@ class Cluster(Api):
         machine = self._require_node(node)
         if machine.alive:
             return False
-        self._nodes.up(machine)
+        self._nodes.start_machine(machine)
         return True
 
     def readdress(self, node: str, address: str) -> None:

@@ -10,7 +10,7 @@ from fake_kube.objects import DaemonSet, Node, Object, Phase, Pod, Workload, Wor
 from fake_kube.runtime import Timer
 from fake_kube.timers import WorkQueue
 
-WAKE_LAG = 0.04
+RESYNC_DELAY = 0.04
 TEMPLATE_GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
 """An annotation that every DaemonSet has. Kube-OVN's chart assumes that annotations exist (templates/_helpers.tpl)."""
 
@@ -163,7 +163,7 @@ class DaemonSetController(Watcher):
         """Choose up to ``count`` candidates nondeterministically, because Kubernetes guarantees no node order."""
         chosen: list[Pod] = []
         while candidates and len(chosen) < count:
-            chosen.append(candidates.pop(self._api.pick("daemonset picks node", len(candidates))))
+            chosen.append(candidates.pop(self._api.choose_index("daemonset picks node", len(candidates))))
         return chosen
 
     # -- status -------------------------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ class DaemonSetController(Watcher):
         pending = self._wakes.pop(daemonset.name, None)
         if pending is not None:
             pending.cancel()
-        wait = self._api.next_available(self._api.owned_pods(daemonset.name), daemonset.min_ready_seconds)
+        wait = self._api.next_availability_time(self._api.owned_pods(daemonset.name), daemonset.min_ready_seconds)
         if wait is not None:
             enqueue = partial(self._enqueue, daemonset.name)
-            self._wakes[daemonset.name] = self._api.later(wait + WAKE_LAG, enqueue)
+            self._wakes[daemonset.name] = self._api.call_later(wait + RESYNC_DELAY, enqueue)

@@ -69,7 +69,7 @@ class ReplicaSetController(Watcher):
         best = min(rank for rank, _ in ranks)
         tied = [pod for rank, pod in ranks if rank == best]
         tied.sort(key=lambda pod: -(pod.ready_since or 0.0))
-        return tied[self._api.pick("replicaset breaks tie", len(tied))]
+        return tied[self._api.choose_index("replicaset breaks tie", len(tied))]
 
     def _deletion_sort_key(self, pod: Pod, neighbours: int) -> tuple[float, ...]:
         """Return the pod's sort key for scale-down. The pod with the smallest key is deleted first."""
@@ -108,8 +108,8 @@ def age_bucket(now: float, then: float | None) -> float:
     return float(age.bit_length() - 1) if age > 0 else -1.0
 
 
-WAKE_LAG = 0.04
-REVISION = "deployment.kubernetes.io/revision"
+RESYNC_DELAY = 0.04
+REVISION_ANNOTATION = "deployment.kubernetes.io/revision"
 
 
 class DeploymentController(Watcher):
@@ -339,7 +339,7 @@ class DeploymentController(Watcher):
             "observedGeneration": deployment.observed_generation,
         }
         annotations = item["metadata"].get("annotations") or {}
-        revision = {REVISION: str(new.revision)} if new is not None else {}
+        revision = {REVISION_ANNOTATION: str(new.revision)} if new is not None else {}
         if status != item["status"] or not revision.items() <= annotations.items():
             meta = {**item["metadata"], "annotations": annotations | revision}
             self._api.store.put({**item, "metadata": meta, "status": status})
@@ -373,7 +373,7 @@ class DeploymentController(Watcher):
         if pending is not None:
             pending.cancel()
         pods = (pod for pod in self._api.pods.values() if pod.controller == deployment.name)
-        wait = self._api.next_available(pods, deployment.min_ready_seconds)
+        wait = self._api.next_availability_time(pods, deployment.min_ready_seconds)
         if (
             wait is None
             and not deployment.paused
@@ -383,7 +383,7 @@ class DeploymentController(Watcher):
             wait = self._seconds_to_deadline(deployment)
         if wait is not None:
             enqueue = partial(self._enqueue, deployment.name)
-            self._wakes[deployment.name] = self._api.later(wait + WAKE_LAG, enqueue)
+            self._wakes[deployment.name] = self._api.call_later(wait + RESYNC_DELAY, enqueue)
 
 
 def _proportional_replica_change(deployment: Deployment, rs: ReplicaSet, change: int, already_added: int) -> int:

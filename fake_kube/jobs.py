@@ -27,5 +27,5 @@ class JobController:
                 status = {**start_time, "succeeded": completions, "completionTime": now, "conditions": [complete]}
                 self._api.store.put({**item, "status": status})
 
-        self._api.later(JOB_DURATION, finish)
+        self._api.call_later(JOB_DURATION, finish)
         return {**new, "status": {**start_time, "active": 1}}

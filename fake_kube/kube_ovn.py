@@ -19,10 +19,10 @@ MASTER_LABEL: tuple[str, str] = ("kube-ovn/role", "master")
 CENTRAL = "ovn-central"
 CONTROLLER = "kube-ovn-controller"
 IC_CONTROLLER = "ovn-ic-controller"
-OVS = "ovs-ovn"
+OVS_DAEMONSET = "ovs-ovn"
 OVS_DPDK = "ovs-ovn-dpdk"
 CNI, PINGER, MONITOR = "kube-ovn-cni", "kube-ovn-pinger", "kube-ovn-monitor"
-DIRECTORY = "/etc/origin/ovn"
+DATABASE_DIRECTORY = "/etc/origin/ovn"
 _CHART_TEMPLATE = Template(files("fake_kube").joinpath("kube_ovn.json").read_text(encoding="utf-8"))
 
 
@@ -36,7 +36,7 @@ def install(
     node_ips: str | None = None,
     extra_workloads: bool | Collection[str] = False,
     clients: bool = True,
-    directory: str = DIRECTORY,
+    directory: str = DATABASE_DIRECTORY,
     chart_v2: bool = False,
     version_compatibility: str = "",
 ) -> None:
@@ -86,7 +86,7 @@ def workloads(
     *,
     extra_workloads: bool | Collection[str] = False,
     image: str = "",
-    directory: str = DIRECTORY,
+    directory: str = DATABASE_DIRECTORY,
     version_compatibility: str = "",
 ) -> list[Object]:
     """Return the workloads that use the databases, starting with ovn-central.
@@ -114,18 +114,18 @@ def workloads(
     else:
         pod["nodeSelector"][key] = value
     if not profile.agents_see_databases:
-        ovs_pod = manifests[OVS]["spec"]["template"]["spec"]
+        ovs_pod = manifests[OVS_DAEMONSET]["spec"]["template"]["spec"]
         del ovs_pod["volumes"][-1], ovs_pod["containers"][0]["volumeMounts"][-1]
     if not profile.ovs_surge:
-        manifests[OVS]["spec"]["updateStrategy"] = {"type": "OnDelete"}
+        manifests[OVS_DAEMONSET]["spec"]["updateStrategy"] = {"type": "OnDelete"}
     extra = (IC_CONTROLLER, OVS_DPDK) if extra_workloads is True else extra_workloads or ()
     if not profile.has_ic_controller:
         del manifests[IC_CONTROLLER]
-    chosen = {CENTRAL, OVS, CONTROLLER, *extra}
+    chosen = {CENTRAL, OVS_DAEMONSET, CONTROLLER, *extra}
     return [item for name, item in manifests.items() if name in chosen]
 
 
-def render_chart(ips: str = "", image: str = "", directory: str = DIRECTORY) -> dict[str, Object]:
+def render_chart(ips: str = "", image: str = "", directory: str = DATABASE_DIRECTORY) -> dict[str, Object]:
     """Render the chart with these values and return its workloads by name."""
     values = {"ips": ips, "image": image, "directory": directory}
     manifests: dict[str, Object] = json.loads(

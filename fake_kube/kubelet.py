@@ -312,7 +312,7 @@ class PodWorker:
             self.alive = False
             self._runtime.kill(self.pod)
 
-    def thaw(self) -> None:
+    def resume_after_freeze(self) -> None:
         """Resume after a freeze. The kubelet's own readiness state overwrites the state in the API server."""
         self._is_supervised = True
         if self.pod.terminating:
@@ -329,7 +329,7 @@ class PodWorker:
         else:
             self._timers.later(self._api.choose_delay("restart after exit"), self._start)
 
-    def adopt(self) -> None:
+    def adopt_after_kubelet_restart(self) -> None:
         """Take over the pod after a kubelet restart, resetting the backoff and probe counts.
 
         Before Kubernetes 1.35, the pod must also pass its readiness probe again.
@@ -432,7 +432,7 @@ class Kubelet:
     def _resume_after_freeze(self) -> None:
         self.running = True
         for worker in list(self.workers.values()):
-            worker.thaw()
+            worker.resume_after_freeze()
 
     def _start(self, booted: bool) -> None:
         self.running = True
@@ -449,7 +449,7 @@ class Kubelet:
             elif pod.terminating:
                 worker.terminate()
             elif fits:
-                worker.adopt()
+                worker.adopt_after_kubelet_restart()
             else:
                 worker.reject()
 

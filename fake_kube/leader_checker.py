@@ -14,7 +14,7 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.timers import Timers
 
-PERIOD = 5.0
+POLL_INTERVAL = 5.0
 """The poll interval of current releases, in seconds. See :attr:`KubeOvnProfile.checker_period`."""
 
 CENTRAL = "ovn-central"
@@ -88,7 +88,7 @@ class LeaderChecker:
         self._hooks = hooks or LeaderCheckerHooks()
         self._timers = Timers(cluster.clock)
         self._strikes: dict[tuple[str, int, str], int] = {}
-        self._checks_peers = profile.duplicate_leader.strikes > 0 or profile.integrity_check
+        self._checks_peers = profile.duplicate_leader.detections_before_restart > 0 or profile.integrity_check
         self._timers.later(profile.checker_period, self._tick)
 
     def stop(self) -> None:
@@ -141,7 +141,7 @@ class LeaderChecker:
             self._strikes[key] = self._strikes.get(key, 0) + 1
         elif not peers.has_failed_query:  # The server that did not respond may still be a leader.
             self._strikes.pop(key, None)
-        needed = self._profile.duplicate_leader.strikes
+        needed = self._profile.duplicate_leader.detections_before_restart
         expected = len([item for item in pod.env.get("NODE_IPS", "").split(",") if item.strip()])
         if needed and self._strikes.get(key, 0) >= needed:
             self._strikes[key] = 0

@@ -10,12 +10,12 @@ from fake_kube.api import Api, ChangeType, Watcher
 from fake_kube.kubelet import Kubelet
 from fake_kube.objects import CONTROL_PLANE_LABEL, Node, Object, Phase, Pod, Tolerance, format_timestamp, uid
 from fake_kube.runtime import Runtime, Timer
-from fake_kube.store import CONDITIONS
+from fake_kube.store import MANAGED_CONDITION_TYPES
 
 OS_LABEL = "kubernetes.io/os"
 HOST_LABEL = "kubernetes.io/hostname"
-UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
-UNREACHABLE = "node.kubernetes.io/unreachable"
+UNSCHEDULABLE_TAINT = "node.kubernetes.io/unschedulable"
+UNREACHABLE_TAINT = "node.kubernetes.io/unreachable"
 NODE_CAPACITY = {"cpu": "8", "ephemeral-storage": "100Gi", "memory": "32Gi", "pods": "110"}
 HEALTHY_CONDITIONS = (
     ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
@@ -32,7 +32,11 @@ def validate_node(old: Object | None, new: Object) -> Object:
         raise api_errors.not_allowed("creating a node with addresses")
     effects = ("NoSchedule",) if new["spec"].get("unschedulable") else ()
     labels = {"labels": new["metadata"].get("labels") or {}}
-    return {**new, "metadata": {**new["metadata"], **labels}, "spec": _with_taints(new["spec"], UNSCHEDULABLE, effects)}
+    return {
+        **new,
+        "metadata": {**new["metadata"], **labels},
+        "spec": _with_taints(new["spec"], UNSCHEDULABLE_TAINT, effects),
+    }
 
 
 def _with_taints(spec: Object, key: str, effects: tuple[str, ...]) -> Object:
@@ -99,7 +103,7 @@ class NodeController(Watcher):
                 self.kubelets[node.name] = Kubelet(self._api, self._runtime, node)
         elif change is ChangeType.REMOVED:  # The machine keeps running, and its pods are garbage-collected later.
             self._cancel_timers(node)
-            self._api.later(self._api.choose_delay("orphan collected"), partial(self._collect_orphaned_pods, node))
+            self._api.call_later(self._api.choose_delay("orphan collected"), partial(self._collect_orphaned_pods, node))
 
     def pod_changed(self, pod: Pod, change: ChangeType) -> None:
         kubelet = self.kubelets.get(pod.node or "")
@@ -118,7 +122,7 @@ class NodeController(Watcher):
         """Return the named machine, even if its Node object has been deleted."""
         return self._machines.get(name)
 
-    def down(self, node: Node, *, frozen: bool) -> None:
+    def stop_machine(self, node: Node, *, frozen: bool) -> None:
         """Power off the machine, or only suspend it if ``frozen``. The control plane detects this later."""
         node.alive = False
         self._api.record_event("NodeDown", node.name)
@@ -128,11 +132,11 @@ class NodeController(Watcher):
         else:
             kubelet.power_off()
         self._cancel_timers(node)
-        self._pending[node.name] = self._api.later(
+        self._pending[node.name] = self._api.call_later(
             self._api.choose_delay("node declared lost"), partial(self._mark_not_ready, node)
         )
 
-    def up(self, node: Node) -> None:
+    def start_machine(self, node: Node) -> None:
         node.alive = True
         self._api.record_event("NodeUp", node.name)
         kubelet = self.kubelets[node.name]
@@ -141,7 +145,7 @@ class NodeController(Watcher):
         boot = 0.0 if frozen else self._api.choose_delay("kubelet boots")
         ready = self._api.choose_delay("node ready after freeze" if frozen else "node ready after boot")
         self._cancel_timers(node)
-        self._pending[node.name] = self._api.later(boot + ready, partial(self._mark_ready, node, frozen))
+        self._pending[node.name] = self._api.call_later(boot + ready, partial(self._mark_ready, node, frozen))
 
     def readdress(self, node: Node, address: str) -> None:
         """Change the node's InternalIP."""
@@ -164,7 +168,7 @@ class NodeController(Watcher):
         effects: tuple[str, ...] = ("NoSchedule",)
         if any(CONTROL_PLANE_LABEL not in other.labels for other in self._api.nodes.values()):
             effects = ("NoSchedule", "NoExecute")
-            self._evictions[node.name] = self._api.later(
+            self._evictions[node.name] = self._api.call_later(
                 self._api.choose_delay("eviction"), partial(self._evict_pods, node)
             )
         self._write_status(node, False, effects)
@@ -180,10 +184,14 @@ class NodeController(Watcher):
             self.add(node.name, node.address, {})
 
     def _write_status(self, node: Node, ready: bool, effects: tuple[str, ...]) -> None:
-        others = [condition for condition in node.item["status"]["conditions"] if condition["type"] not in CONDITIONS]
+        others = [
+            condition
+            for condition in node.item["status"]["conditions"]
+            if condition["type"] not in MANAGED_CONDITION_TYPES
+        ]
         status = {**node.item["status"], "conditions": [*others, *_node_conditions(ready, self._api.now())]}
         self._write_node(
-            node, {**node.item, "spec": _with_taints(node.item["spec"], UNREACHABLE, effects), "status": status}
+            node, {**node.item, "spec": _with_taints(node.item["spec"], UNREACHABLE_TAINT, effects), "status": status}
         )
 
     def _write_node(self, node: Node, item: Object) -> None:

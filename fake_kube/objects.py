@@ -407,13 +407,13 @@ def container_env(pod: Pod) -> dict[str, str]:
     return {**pod.env, "POD_IP": address, "POD_IPS": address, "POD_NAME": pod.name}
 
 
-NEW_POD: Object = {"phase": "Pending", "qosClass": "BestEffort"}
+NEW_POD_STATUS: Object = {"phase": "Pending", "qosClass": "BestEffort"}
 
 
 def pod_status(pod: Pod) -> Object:
     """Build the ``status`` of a pod that is either bound to a node or unschedulable."""
     created = format_timestamp(pod.created)
-    status: Object = {**NEW_POD, "phase": pod.phase.value}
+    status: Object = {**NEW_POD_STATUS, "phase": pod.phase.value}
     status |= {"reason": pod.pod_reason} if pod.pod_reason else {}
     if pod.node is None:
         text = "no nodes are available: none satisfies the pod's node affinity, tolerations and anti-affinity rules."

@@ -93,7 +93,7 @@ def parse_fields(entry: Mapping[str, Any]) -> frozenset[FieldPath]:
     return frozenset(paths)
 
 
-def owns(entry: Mapping[str, Any], path: FieldPath) -> bool:
+def owns_field(entry: Mapping[str, Any], path: FieldPath) -> bool:
     """Return whether the ``managedFields`` entry owns the field ``path``, without parsing the whole entry."""
     part = entry.get("fieldsV1")
     for segment in path:

@@ -30,8 +30,8 @@ MERGE_KEYS: Mapping[str, tuple[str, ...]] = {
 }
 """The merge keys by list name. The first key that an item has identifies it. Unlisted lists are replaced."""
 
-MERGE = "application/merge-patch+json"
-STRATEGIC = "application/strategic-merge-patch+json"
+MERGE_PATCH_TYPE = "application/merge-patch+json"
+STRATEGIC_MERGE_PATCH_TYPE = "application/strategic-merge-patch+json"
 SET_LISTS = ("finalizers",)
 """The lists of strings that a strategic merge treats as sets."""
 
@@ -130,7 +130,7 @@ def _merge_key_value(name: str, element: Any) -> Any:
 
 
 PATCH_FUNCTIONS: Mapping[str, Callable[[Any, Any], Any]] = {
-    MERGE: apply_merge_patch,
-    STRATEGIC: apply_strategic_merge_patch,
+    MERGE_PATCH_TYPE: apply_merge_patch,
+    STRATEGIC_MERGE_PATCH_TYPE: apply_strategic_merge_patch,
 }
 """The patch function for each content type."""

@@ -55,7 +55,7 @@ class DuplicateLeader(Enum):
     THREE_STRIKES = "3 strikes"
 
     @property
-    def strikes(self) -> int:
+    def detections_before_restart(self) -> int:
         """The number of consecutive detections that restart the pod, or 0 if it never restarts."""
         return {DuplicateLeader.IGNORED: 0, DuplicateLeader.AT_ONCE: 1, DuplicateLeader.THREE_STRIKES: 3}[self]
 
@@ -124,7 +124,7 @@ class KubeOvnProfile:
         return self.generation is ScriptGeneration.HEADER
 
 
-MASTER = "master"
+MASTER_BRANCH = "master"
 _RELEASE_PATTERN = re.compile(r"v?(\d+)\.(\d+)\.(\d+)")
 _INTEGRITY_CHECK_RELEASES = frozenset({(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)})
 
@@ -135,7 +135,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
     Raise ValueError unless the release is between 1.10 and 1.20. docs/reference/kube-ovn-scripts.md lists the
     differences and their sources.
     """
-    master = release == MASTER
+    master = release == MASTER_BRANCH
     match = _RELEASE_PATTERN.fullmatch(release)
     if not master and match is None:
         raise ValueError(f"not a Kube-OVN release: {release!r} (expected a version such as v1.13.15, or master)")

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
-READ = ("get", "list", "watch")
-CREATE = ("create",)
+READ_VERBS = ("get", "list", "watch")
+CREATE_VERBS = ("create",)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -29,20 +29,20 @@ class Resource:
     """The fields renamed in this version: name in the storage version -> name in this version."""
 
     @property
-    def api(self) -> str:
+    def api_version(self) -> str:
         """The ``apiVersion`` of this resource's objects."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
-    def root(self) -> str:
+    def url_prefix(self) -> str:
         """The URL prefix of this resource's API group and version."""
-        return f"/apis/{self.api}" if self.group else f"/api/{self.version}"
+        return f"/apis/{self.api_version}" if self.group else f"/api/{self.version}"
 
     def from_storage_version(self, item: dict[str, Any]) -> dict[str, Any]:
         """Convert a stored object to this version."""
-        if item.get("apiVersion") == self.api:
+        if item.get("apiVersion") == self.api_version:
             return item
-        return {self.renamed.get(key, key): part for key, part in item.items()} | {"apiVersion": self.api}
+        return {self.renamed.get(key, key): part for key, part in item.items()} | {"apiVersion": self.api_version}
 
     def to_storage_version(self, item: dict[str, Any]) -> dict[str, Any]:
         """Convert an object's field names to the storage version. The store sets ``apiVersion``."""
@@ -55,30 +55,39 @@ class Resource:
         return f"{self.name}.{self.group}" if self.group else self.name
 
 
-SCALE = ("Scale", ("get", "patch", "update"))
-STATUS = ("", ("get", "patch", "update"))
+SCALE_SUBRESOURCE = ("Scale", ("get", "patch", "update"))
+STATUS_SUBRESOURCE = ("", ("get", "patch", "update"))
 
-NODES = Resource("nodes", "Node", short=("no",), namespaced=False, parts={"status": STATUS})
+NODES = Resource("nodes", "Node", short=("no",), namespaced=False, parts={"status": STATUS_SUBRESOURCE})
 PODS = Resource(
     "pods",
     "Pod",
     short=("po",),
     everywhere=True,
     parts={
-        "eviction": ("Eviction", CREATE),
+        "eviction": ("Eviction", CREATE_VERBS),
         "exec": ("PodExecOptions", ("create", "get")),
         "log": ("", ("get",)),
-        "status": STATUS,
+        "status": STATUS_SUBRESOURCE,
     },
 )
 DEPLOYMENTS = Resource(
-    "deployments", "Deployment", "apps", short=("deploy",), everywhere=True, parts={"scale": SCALE, "status": STATUS}
+    "deployments",
+    "Deployment",
+    "apps",
+    short=("deploy",),
+    everywhere=True,
+    parts={"scale": SCALE_SUBRESOURCE, "status": STATUS_SUBRESOURCE},
 )
-DAEMONSETS = Resource("daemonsets", "DaemonSet", "apps", short=("ds",), everywhere=True, parts={"status": STATUS})
-REPLICASETS = Resource("replicasets", "ReplicaSet", "apps", short=("rs",), everywhere=True, verbs=("delete", *READ))
-REVISIONS = Resource("controllerrevisions", "ControllerRevision", "apps", verbs=READ)
+DAEMONSETS = Resource(
+    "daemonsets", "DaemonSet", "apps", short=("ds",), everywhere=True, parts={"status": STATUS_SUBRESOURCE}
+)
+REPLICASETS = Resource(
+    "replicasets", "ReplicaSet", "apps", short=("rs",), everywhere=True, verbs=("delete", *READ_VERBS)
+)
+CONTROLLER_REVISIONS = Resource("controllerrevisions", "ControllerRevision", "apps", verbs=READ_VERBS)
 EVENTS = Resource("events", "Event", short=("ev",))
-NEWER_EVENTS = Resource(
+EVENTS_V1 = Resource(
     "events",
     "Event",
     "events.k8s.io",
@@ -94,20 +103,22 @@ NEWER_EVENTS = Resource(
     },
 )
 """The same objects as ``EVENTS``, in a newer API (k8s.io/kubernetes, pkg/apis/events/v1/conversion.go)."""
-SLICES = Resource("endpointslices", "EndpointSlice", "discovery.k8s.io")
+ENDPOINT_SLICES = Resource("endpointslices", "EndpointSlice", "discovery.k8s.io")
 ENDPOINTS = Resource("endpoints", "Endpoints", short=("ep",))
 LEASES = Resource("leases", "Lease", "coordination.k8s.io")
-SERVICES = Resource("services", "Service", short=("svc",), everywhere=True, parts={"status": STATUS})
-DEFINITIONS = Resource(
+SERVICES = Resource("services", "Service", short=("svc",), everywhere=True, parts={"status": STATUS_SUBRESOURCE})
+CUSTOM_RESOURCE_DEFINITIONS = Resource(
     "customresourcedefinitions",
     "CustomResourceDefinition",
     "apiextensions.k8s.io",
     short=("crd", "crds"),
     namespaced=False,
-    parts={"status": STATUS},
+    parts={"status": STATUS_SUBRESOURCE},
 )
-NAMESPACES = Resource("namespaces", "Namespace", short=("ns",), namespaced=False, parts={"status": STATUS})
-BUDGETS = Resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",), parts={"status": STATUS})
+NAMESPACES = Resource("namespaces", "Namespace", short=("ns",), namespaced=False, parts={"status": STATUS_SUBRESOURCE})
+POD_DISRUPTION_BUDGETS = Resource(
+    "poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",), parts={"status": STATUS_SUBRESOURCE}
+)
 
 RESOURCES = (
     NODES,
@@ -115,18 +126,18 @@ RESOURCES = (
     DEPLOYMENTS,
     DAEMONSETS,
     REPLICASETS,
-    REVISIONS,
+    CONTROLLER_REVISIONS,
     EVENTS,
-    SLICES,
+    ENDPOINT_SLICES,
     ENDPOINTS,
     NAMESPACES,
     SERVICES,
     LEASES,
-    DEFINITIONS,
+    CUSTOM_RESOURCE_DEFINITIONS,
     Resource("configmaps", "ConfigMap", short=("cm",)),
     Resource("secrets", "Secret"),
-    Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS}),
-    BUDGETS,
+    Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS_SUBRESOURCE}),
+    POD_DISRUPTION_BUDGETS,
 )
 """The resources that the simulation uses. A lab adds a real server's others with :meth:`fake_kube.store.Store.add`."""
 
@@ -138,7 +149,7 @@ def resource_from_crd(definition: dict[str, Any], version: dict[str, Any] | None
     """
     spec = definition["spec"]
     names, version = spec["names"], version or max(spec["versions"], key=lambda candidate: candidate["storage"])
-    parts = (("scale", SCALE), ("status", STATUS))
+    parts = (("scale", SCALE_SUBRESOURCE), ("status", STATUS_SUBRESOURCE))
     return Resource(
         name=names["plural"],
         kind=names["kind"],

@@ -42,7 +42,7 @@ class Scheduler(Watcher):
                 self._schedule_after(pod, self._api.choose_delay(delay))
 
     def _schedule_after(self, pod: Pod, delay: float) -> None:
-        self._tries[pod.name] = self._api.later(delay, partial(self._try_to_schedule, pod))
+        self._tries[pod.name] = self._api.call_later(delay, partial(self._try_to_schedule, pod))
 
     def _try_to_schedule(self, pod: Pod) -> None:
         self._tries.pop(pod.name, None)
@@ -55,7 +55,7 @@ class Scheduler(Watcher):
                 self._api.write_pod_status(pod)
             self._api.record_event("FailedScheduling", f"{pod.name}: 0/{len(self._api.nodes)} nodes are available")
             return
-        self._api.bind(pod, nodes[self._api.pick("scheduler picks node", len(nodes))])
+        self._api.bind(pod, nodes[self._api.choose_index("scheduler picks node", len(nodes))])
 
     def _feasible_nodes(self, pod: Pod) -> list[Node]:
         """Return the feasible nodes, best first: Ready, not cordoned, fewest pods of the app, then creation order."""

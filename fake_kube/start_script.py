@@ -265,7 +265,7 @@ Request: TypeAlias = (
     | SleepFor
     | Serve
 )
-Script: TypeAlias = Generator[Request, Any, int]
+ScriptCoroutine: TypeAlias = Generator[Request, Any, int]
 
 
 LOOKUP_ATTEMPTS = 7
@@ -277,7 +277,7 @@ class _Exit(Exception):
     """The script's ``exit``. It carries no code, because the EXIT trap always changes the code to 0."""
 
 
-def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
+def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> ScriptCoroutine:
     """Run the start script of the Kube-OVN release ``profile`` as a generator. Its exit code is always 0.
 
     ``env`` must have NODE_IPS, and POD_IP or DB_CLUSTER_ADDR. The script exits only if startup fails or the leader
@@ -526,12 +526,12 @@ class ScriptRunner:
     def __init__(
         self,
         clock: Clock,
-        script: Script,
+        script: ScriptCoroutine,
         perform: Callable[[Request, Callable[[object], None]], None],
         exited: Callable[[int], None],
     ) -> None:
         self._clock = clock
-        self._script: Script | None = script
+        self._script: ScriptCoroutine | None = script
         self._perform = perform
         self._exited = exited
         self._request_serial = 0

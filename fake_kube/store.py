@@ -44,19 +44,19 @@ KINDS_WITHOUT_GENERATION = (
     "Service",
 )
 
-CONDITIONS = (
+MANAGED_CONDITION_TYPES = (
     *("Available", "Complete", "ContainersReady", "DiskPressure", "Established", "Initialized", "MemoryPressure"),
     *("NamesAccepted", "PIDPressure", "PodScheduled", "Progressing", "Ready"),
 )
 """The condition types that the model's own controllers write."""
 
-POLICIES = {"Background": "", "Foreground": "foregroundDeletion", "Orphan": "orphan"}
+FINALIZERS_BY_DELETION_POLICY = {"Background": "", "Foreground": "foregroundDeletion", "Orphan": "orphan"}
 """The finalizer used by each deletion propagation policy (Kubernetes documentation, "Garbage Collection")."""
 
-Key = tuple[str, str, str]
+ObjectKey = tuple[str, str, str]
 """An object's kind, namespace and name."""
 
-Check = Callable[[Object | None, Object], Object]
+AdmissionCheck = Callable[[Object | None, Object], Object]
 """A function that validates a client's write and applies defaults.
 
 It takes the old object (None on creation) and the requested object, and returns the object to store. It raises
@@ -76,7 +76,7 @@ class WatchEvent(NamedTuple):
 WatchEvents: TypeAlias = list[WatchEvent]
 
 
-def key_of(item: Object) -> Key:
+def key_of(item: Object) -> ObjectKey:
     meta = item["metadata"]
     return item["kind"], meta.get("namespace", ""), meta["name"]
 
@@ -95,11 +95,11 @@ class Store:
         self.version = 1000
         self.log: deque[WatchEvent] = deque(maxlen=MAX_RETAINED_EVENTS)
         self.watchers: list[Callable[[WatchEvent], None]] = []
-        self.checks: dict[str, Check] = {resources.DEFINITIONS.kind: self._validate_crd}
+        self.checks: dict[str, AdmissionCheck] = {resources.CUSTOM_RESOURCE_DEFINITIONS.kind: self._validate_crd}
         self._now = now
         self.resources = {resource.kind: resource for resource in RESOURCES}
         self._objects: dict[str, dict[tuple[str, str], Object]] = {kind: {} for kind in self.resources}
-        self._waiting: dict[Key, Objects] = {}
+        self._waiting: dict[ObjectKey, Objects] = {}
         """The terminating objects, each with the objects that must be deleted before it."""
 
     def add(self, resource: Resource) -> None:
@@ -133,7 +133,7 @@ class Store:
                 items = [*filter(compile_selector(text), items)]
         return items
 
-    def since(self, version: int) -> WatchEvents:
+    def events_since(self, version: int) -> WatchEvents:
         """Return the changes after ``version`` that are still in the log."""
         changes = []
         for change in reversed(self.log):
@@ -152,7 +152,7 @@ class Store:
         self.version += 1
         item = {**item, "metadata": {**meta, "resourceVersion": str(self.version)}}
         stored[key] = item
-        if item["kind"] == resources.DEFINITIONS.kind:
+        if item["kind"] == resources.CUSTOM_RESOURCE_DEFINITIONS.kind:
             self.add(resources.resource_from_crd(item))
         self._notify(WatchEvent(self.version, "MODIFIED" if before is not None else "ADDED", item, before))
         return item
@@ -162,7 +162,7 @@ class Store:
 
         Removing a CustomResourceDefinition also removes all objects of its kind.
         """
-        if item["kind"] == resources.DEFINITIONS.kind:
+        if item["kind"] == resources.CUSTOM_RESOURCE_DEFINITIONS.kind:
             custom_kind = resources.resource_from_crd(item).kind
             for instance in [*self._objects[custom_kind].values()]:
                 self.remove(instance)
@@ -189,7 +189,9 @@ class Store:
                 del self._waiting[key]
                 item = self.get(*key)
                 finalizers = [
-                    entry for entry in item["metadata"].get("finalizers", ()) if entry not in POLICIES.values()
+                    entry
+                    for entry in item["metadata"].get("finalizers", ())
+                    if entry not in FINALIZERS_BY_DELETION_POLICY.values()
                 ]
                 if finalizers:
                     self.put({**item, "metadata": {**item["metadata"], "finalizers": finalizers}})
@@ -214,7 +216,7 @@ class Store:
             if any(reference["uid"] == owner for reference in item["metadata"]["ownerReferences"])
         ]
 
-    def collect(self, item: Object) -> None:
+    def collect_if_orphaned(self, item: Object) -> None:
         """Garbage-collect ``item`` if it has owner references and none of its owners exists."""
         kind, namespace, name = key_of(item)
         owners = item["metadata"].get("ownerReferences")
@@ -261,7 +263,7 @@ class Store:
         if self.find(kind, namespace, name) is not None:
             raise api_errors.already_exists(resource, name)
         meta |= {"uid": uid(kind, namespace, name, self.version), "creationTimestamp": format_timestamp(self._now())}
-        new = {**item, "apiVersion": resource.api, "kind": kind, "metadata": meta}
+        new = {**item, "apiVersion": resource.api_version, "kind": kind, "metadata": meta}
         if (
             kind not in self.checks
             and ("spec" in new or "status" in resource.parts)
@@ -300,11 +302,13 @@ class Store:
         name: str,
         patch: Object,
         *,
-        how: str = patches.STRATEGIC,
+        how: str = patches.STRATEGIC_MERGE_PATCH_TYPE,
         manager: str = "",
         dry: bool = False,
     ) -> Object:
-        """Patch an object. ``how`` is the content type: :data:`fake_kube.patches.STRATEGIC` or ``MERGE``."""
+        """Patch an object. ``how`` is the content type: :data:`fake_kube.patches.STRATEGIC_MERGE_PATCH_TYPE` or
+        ``MERGE``.
+        """
         old = self.get(kind, namespace, name)
         try:
             new = patches.PATCH_FUNCTIONS[how](old, patch)
@@ -341,7 +345,7 @@ class Store:
             for key in (*SERVER_OWNED_METADATA, "name", "namespace", "resourceVersion", "uid")
             if key in old_meta
         }
-        new = {**item, "apiVersion": resource.api, "kind": kind, "metadata": {**client_meta, **server_meta}}
+        new = {**item, "apiVersion": resource.api_version, "kind": kind, "metadata": {**client_meta, **server_meta}}
         if status:
             new = {**old, "status": self._merge_status(old, item.get("status") or {})}
         elif "status" in resource.parts:
@@ -382,9 +386,13 @@ class Store:
         if old["kind"] not in self.checks:
             return status
         before = old["status"].get("conditions", ())
-        own = [condition for condition in before if condition["type"] in CONDITIONS]
+        own = [condition for condition in before if condition["type"] in MANAGED_CONDITION_TYPES]
         conditions = [
-            *(condition for condition in status.get("conditions", ()) if condition["type"] not in CONDITIONS),
+            *(
+                condition
+                for condition in status.get("conditions", ())
+                if condition["type"] not in MANAGED_CONDITION_TYPES
+            ),
             *own,
         ]
         return {**status, **old["status"], **({"conditions": conditions} if conditions or before else {})}
@@ -411,7 +419,7 @@ class Store:
         for entry in item["metadata"].get("managedFields", ()):
             if (entry["manager"], entry["operation"]) == (name, operation):
                 owned |= ownership.parse_fields(entry) if applied is None else frozenset()
-            elif entry.get("fieldsV1") and not any(ownership.owns(entry, path) for path in new):
+            elif entry.get("fieldsV1") and not any(ownership.owns_field(entry, path) for path in new):
                 kept.append(entry)
             elif remaining := ownership.parse_fields(entry) - new:
                 kept.append({**entry, "fieldsV1": ownership.serialize_fields(remaining)})
@@ -437,7 +445,8 @@ class Store:
         """Delete an object, and return its last state or its terminating state.
 
         A pod remains until its kubelet has stopped it, a namespace until it is empty, and any object until it has no
-        finalizers. ``uid`` is an optional precondition, and ``policy`` is a key of :data:`POLICIES`.
+        finalizers. ``uid`` is an optional precondition, and ``policy`` is a key of
+        :data:`FINALIZERS_BY_DELETION_POLICY`.
         """
         old = self.get(kind, namespace, name)
         meta = old["metadata"]
@@ -457,11 +466,15 @@ class Store:
             return self._delete_after(
                 {**old, "metadata": meta | deletion_fields, "status": {"phase": "Terminating"}}, inside
             )
-        if POLICIES[policy] and kind not in KINDS_WITHOUT_DEPENDENTS:
+        if FINALIZERS_BY_DELETION_POLICY[policy] and kind not in KINDS_WITHOUT_DEPENDENTS:
             owned = self._dependents(meta["uid"])
             for dependent in owned if policy == "Orphan" else ():
                 self._remove_owner_reference(dependent, meta["uid"])
-            finalizing_meta = meta | deletion_fields | {"finalizers": [*meta.get("finalizers", ()), POLICIES[policy]]}
+            finalizing_meta = (
+                meta
+                | deletion_fields
+                | {"finalizers": [*meta.get("finalizers", ()), FINALIZERS_BY_DELETION_POLICY[policy]]}
+            )
             return self._delete_after({**old, "metadata": finalizing_meta}, [] if policy == "Orphan" else owned)
         if not grace_seconds and not meta.get("finalizers"):
             self.remove(old)

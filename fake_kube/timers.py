@@ -77,7 +77,7 @@ class WorkQueue:
             self._sync(key)
 
 
-DELAYS = MappingProxyType(
+MEASURED_DELAYS = MappingProxyType(
     {
         # The old ReplicaSet scales down 70-100 ms after the command. The next pod is killed 10-40 ms after Ready.
         "deployment sees spec": (0.08, 0.07, 0.1),
@@ -131,6 +131,8 @@ another release, the values come from a kind cluster with Kubernetes 1.20.2 and 
 
 
 def choose_delay(choices: Choices, name: str) -> float:
-    """Return one of the measured delays in ``DELAYS[name]``. ``choices`` decides which, if there are several."""
-    row = DELAYS[name]
+    """Return one of the measured delays in ``MEASURED_DELAYS[name]``. ``choices`` decides which, if there are
+    several.
+    """
+    row = MEASURED_DELAYS[name]
     return row[0] if len(row) == 1 else row[choices.choose(f"kube: {name}", len(row))]

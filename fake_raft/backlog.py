@@ -11,7 +11,7 @@ lost either, because its acknowledgement waits for the disk.
 
 from __future__ import annotations
 
-from fake_raft.network import MS, ConnectionEnd, Network, NetworkProcess
+from fake_raft.network import US_PER_MS, ConnectionEnd, Network, NetworkProcess
 
 
 class Backlog:
@@ -21,7 +21,7 @@ class Backlog:
         self._network = network
         self._process = process
         self._since_us = since_us
-        ends = network.ends_of(process)
+        ends = network.connection_ends_of(process)
         self._established = [end for end in ends if end.number]
         self._unaccepted = [end for end in ends if not end.number]
         self._closed_by_peer: list[ConnectionEnd] = []
@@ -47,7 +47,7 @@ class Backlog:
         is_closed = not end.open
         if is_closed:
             self._closed_by_peer.append(end)
-        probe_us = end.peer.owner.probe_ms * MS
+        probe_us = end.peer.owner.probe_ms * US_PER_MS
         next_probe_us = since_us + probe_us
         for at, item in inbox:
             if (

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, TypeAlias
 
-Callback: TypeAlias = tuple[int, int, Callable[[Any], object], Any]
+ScheduledCallback: TypeAlias = tuple[int, int, Callable[[Any], object], Any]
 """A tuple of time, sequence number, function and argument. A single argument makes the call as fast as possible."""
 
 
@@ -37,21 +37,21 @@ class VirtualClock:
 
     def __init__(self) -> None:
         self.now = 0
-        self._heap: list[Callback] = []
+        self._heap: list[ScheduledCallback] = []
         self.posted = 0
 
     @property
-    def events(self) -> int:
+    def event_count(self) -> int:
         """The number of callbacks that have run."""
         return self.posted - len(self._heap)
 
     def call_later(self, delay_us: int, fn: Callable[..., object], *args: Any) -> Timer:
         """Call ``fn(*args)`` after ``delay_us`` microseconds (at least 0)."""
         timer = Timer(fn, args)
-        self.post(self.now + (delay_us if delay_us > 0 else 0), Timer.fire, timer)
+        self.call_at(self.now + (delay_us if delay_us > 0 else 0), Timer.fire, timer)
         return timer
 
-    def post(self, at_us: int, fn: Callable[[Any], object], what: Any) -> None:
+    def call_at(self, at_us: int, fn: Callable[[Any], object], what: Any) -> None:
         """Schedule ``fn(what)`` for ``at_us``, which must not be in the past. The call cannot be cancelled."""
         self.posted = number = self.posted + 1
         heappush(self._heap, (at_us, number, fn, what))

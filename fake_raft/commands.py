@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fake_raft import elections
 from fake_raft.messages import Entry, Execute, ExecuteReply
-from fake_raft.state import FOLLOWER, LEADER, Completed, PendingCommand, State
+from fake_raft.state import FOLLOWER, LEADER, CommandCompleted, PendingCommand, State
 
 SUCCESS, INCOMPLETE, NOT_LEADER, LOST, TIMEOUT = "success", "incomplete", "not leader", "lost leadership", "timeout"
 BAD_PREREQ, SHUTDOWN = "prerequisite check failed", "server shutdown"
@@ -56,7 +56,7 @@ def complete(s: State, command: PendingCommand, status: str) -> None:
     if command.sid is not None:
         s.send(command.sid, ExecuteReply(command.eid, status))
     else:
-        s.out.append(Completed(command.eid, status))
+        s.out.append(CommandCompleted(command.eid, status))
 
 
 def complete_committed(s: State, eid: str) -> None:

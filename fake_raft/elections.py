@@ -6,7 +6,7 @@ from fake_raft.disk import LeaderRecord, NoteRecord
 from fake_raft.messages import AppendRequest, BecomeLeader, Entry, VoteReply, VoteRequest
 from fake_raft.profile import PreVote
 from fake_raft.replies import send_add_server_reply, send_remove_server_reply
-from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NEVER, STABLE, EntryWait, State
+from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NO_DEADLINE_MS, STABLE, EntrySyncWaiter, State
 
 
 def handle_timeout(s: State) -> None:
@@ -14,7 +14,7 @@ def handle_timeout(s: State) -> None:
     if s.role is LEADER:
         if has_active_quorum(s):
             restart_quorum_check(s)
-            s.wake_by(s.election_min)
+            s.schedule_wakeup_by(s.election_min)
             return
         become_follower(s)
         start_election(s, pre_vote=s.profile.pre_vote is not PreVote.NONE, transfer=False)
@@ -42,7 +42,7 @@ def start_election(s: State, *, pre_vote: bool, transfer: bool) -> None:
     no other effect.
     """
     if s.sid not in s.peers or (s.leaving and not s.profile.patient_leave):
-        s.election_min = s.election_at = NEVER
+        s.election_min = s.election_at = NO_DEADLINE_MS
         return
     if not pre_vote:
         s.set_term(s.term + 1, s.sid)
@@ -100,13 +100,13 @@ def complete_join(s: State) -> None:
     """Mark the join as complete. From now on, this server considers itself a member."""
     s.joining = False
     s.needs_connection_update = True
-    s.wake_by(s.deadline())
+    s.schedule_wakeup_by(s.deadline())
 
 
 def propose(s: State, entry: Entry) -> int:
     """Append an entry to the leader's log, send it to every up-to-date peer, and return its index."""
     index = s.write(entry)
-    s.waiters.append(EntryWait(s.sync(), index))
+    s.waiters.append(EntrySyncWaiter(s.sync(), index))
     request = AppendRequest(s.term, index - 1, s.log.term_at(index - 1), s.commit, (entry,))
     for peer in s.others:
         if peer.next_index == index:

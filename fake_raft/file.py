@@ -22,13 +22,13 @@ from typing import NamedTuple
 
 from fake_raft.disk import Disk, Header, Record
 from fake_raft.file_data import Json, Schema
-from fake_raft.file_records import Members, Wrong, parse_header, parse_record, serialize_header, serialize_record
+from fake_raft.file_records import JsonMembers, Wrong, parse_header, parse_record, serialize_header, serialize_record
 
 __all__ = ["FileError", "Json", "Schema", "read", "write"]
 
-MAGIC = "CLUSTER"
+RECORD_MAGIC = "CLUSTER"
 RECORD_HEADER = re.compile(rb"OVSDB (\S+) ([1-9]\d*) ([0-9a-fA-F]{40})\n")
-SPACES = (" ", "\t", "\r", "\n")
+WHITESPACE = (" ", "\t", "\r", "\n")
 
 
 class FileError(ValueError):
@@ -48,7 +48,7 @@ class FileError(ValueError):
 class RecordBody(NamedTuple):
     record: int
     offset: int
-    members: Members
+    members: JsonMembers
 
 
 # -- writing ---------------------------------------------------------------------------------------------------------
@@ -73,7 +73,7 @@ def write(disk: Disk, schema: Schema | None = None) -> bytes:
 
 def frame_record(text: str) -> bytes:
     body = text.encode() + b"\n"
-    return b"OVSDB %s %d %s\n" % (MAGIC.encode(), len(body), hashlib.sha1(body).hexdigest().encode()) + body
+    return b"OVSDB %s %d %s\n" % (RECORD_MAGIC.encode(), len(body), hashlib.sha1(body).hexdigest().encode()) + body
 
 
 # -- reading ---------------------------------------------------------------------------------------------------------
@@ -142,7 +142,7 @@ def read_frame(content: bytes, at: int) -> tuple[bytes, int]:
         problem = "expected a record header" if at else "not an OVSDB file"
         raise Wrong(f"{problem} (found {line!r})")
     magic = head[1].decode("ascii", "replace")
-    if magic != MAGIC:
+    if magic != RECORD_MAGIC:
         problem = "the file is a standalone database" if magic == "JSON" else "the file is not a clustered database"
         raise Wrong(f"{'unexpected record type' if at else problem} (OVSDB {magic})")
     length = int(head[2])
@@ -165,11 +165,11 @@ def has_intact_record_after(content: bytes, offset: int) -> bool:
     return False
 
 
-def parse_members(body: bytes) -> Members:
+def parse_members(body: bytes) -> JsonMembers:
     """Parse a JSON object into each field's value and source text. Raise :class:`Wrong` if it is invalid."""
     try:
         text = body.decode()
-        parsed: Members = {}
+        parsed: JsonMembers = {}
         at = skip_token(text, 0, "{")
         separator = "}" if text.startswith("}", at) else ","
         while separator == ",":
@@ -198,7 +198,7 @@ def skip_token(text: str, at: int, sign: str) -> int:
 
 
 def skip_whitespace(text: str, at: int) -> int:
-    while text[at : at + 1] in SPACES:
+    while text[at : at + 1] in WHITESPACE:
         at += 1
     return at
 

@@ -13,9 +13,9 @@ from typing import Any, TypeAlias
 from fake_raft.file_data import Json, Schema, compact_json, marker_transaction
 
 Row: TypeAlias = dict[str, Any]
-NOT_TABLES = ("_comment", "_date", "_is_diff")
+NON_TABLE_KEYS = ("_comment", "_date", "_is_diff")
 NO_UUID = ["uuid", "00000000-0000-0000-0000-000000000000"]
-DEFAULTS: dict[str, Any] = {"integer": 0, "real": 0.0, "boolean": False, "string": "", "uuid": NO_UUID}
+DEFAULT_VALUES_BY_TYPE: dict[str, Any] = {"integer": 0, "real": 0.0, "boolean": False, "string": "", "uuid": NO_UUID}
 
 
 class NotReplayable(ValueError):
@@ -40,7 +40,7 @@ class DatabaseContents:
             if schema is not None:
                 self.schema, self.tables = schema, {}
             for table, rows in (changes or {}).items():
-                if table not in NOT_TABLES:
+                if table not in NON_TABLE_KEYS:
                     self._apply_table_changes(table, rows, diff=changes.get("_is_diff") is True)
         except NotReplayable:
             raise
@@ -99,13 +99,13 @@ def is_composite(kind: Any) -> bool:
 def default_value(kind: Any) -> Any:
     """Return the default value for a column of type ``kind``."""
     if not isinstance(kind, dict):
-        return DEFAULTS[kind]
+        return DEFAULT_VALUES_BY_TYPE[kind]
     if "value" in kind:
         return ["map", []]
     if kind.get("min", 1) == 0 or is_composite(kind):
         return ["set", []]
     key = kind["key"]
-    return DEFAULTS[key["type"] if isinstance(key, dict) else key]
+    return DEFAULT_VALUES_BY_TYPE[key["type"] if isinstance(key, dict) else key]
 
 
 def apply_diff(old: Any, diff: Any, kind: dict[str, Any]) -> Any:

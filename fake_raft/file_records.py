@@ -23,10 +23,10 @@ from fake_raft.messages import Entry, Servers
 
 NO_EID = "00000000-0000-0000-0000-000000000000"
 COMMAND_UUID_NAMESPACE = uuid.UUID("6f766e73-7761-5000-8000-66616b656964")
-UUID = re.compile(r"[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}")
-ADDRESS = re.compile(r"unix:.|(tcp|ssl):(\[[^\]]+\]|[^:]+):\d+$")
+UUID_PATTERN = re.compile(r"[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}")
+ADDRESS_PATTERN = re.compile(r"unix:.|(tcp|ssl):(\[[^\]]+\]|[^:]+):\d+$")
 
-Members: TypeAlias = dict[str, tuple[Any, str]]
+JsonMembers: TypeAlias = dict[str, tuple[Any, str]]
 """The members of a JSON record: name -> (value, source text)."""
 
 
@@ -40,19 +40,19 @@ class Wrong(ValueError):
 class RecordReader:
     """A parser for the JSON fields of one record. Like the server, ``finish`` rejects fields that were never read."""
 
-    def __init__(self, members: Members) -> None:
+    def __init__(self, members: JsonMembers) -> None:
         self._members = members
         self._consumed: list[str] = []
 
-    def text(self, name: str) -> str:
+    def source_text(self, name: str) -> str:
         """Return the source text of the JSON field ``name``, which must exist."""
         self._consumed.append(name)
         return self._members[name][1]
 
-    def has(self, name: str) -> bool:
+    def has_field(self, name: str) -> bool:
         return name in self._members
 
-    def take(self, name: str, kind: type | tuple[type, ...], what: str) -> Any:
+    def read_field(self, name: str, kind: type | tuple[type, ...], what: str) -> Any:
         if name not in self._members:
             raise Wrong(f"missing required field {name!r}")
         self._consumed.append(name)
@@ -61,27 +61,27 @@ class RecordReader:
             raise Wrong(f"{name!r} is not {what}")
         return value
 
-    def string(self, name: str) -> str:
-        return str(self.take(name, str, "a string"))
+    def read_string(self, name: str) -> str:
+        return str(self.read_field(name, str, "a string"))
 
-    def number(self, name: str) -> int:
-        value = int(self.take(name, int, "an integer"))
+    def read_number(self, name: str) -> int:
+        value = int(self.read_field(name, int, "an integer"))
         if value < 0:
             raise Wrong(f"{name!r} is negative")
         return value
 
-    def uuid(self, name: str) -> str:
-        value = self.string(name)
-        if not UUID.fullmatch(value):
+    def read_uuid(self, name: str) -> str:
+        value = self.read_string(name)
+        if not UUID_PATTERN.fullmatch(value):
             raise Wrong(f"{name!r} is not a UUID: {value!r}")
         return value.lower()
 
-    def servers(self, name: str) -> Servers:
-        addresses = self.take(name, dict, "an object")
+    def read_servers(self, name: str) -> Servers:
+        addresses = self.read_field(name, dict, "an object")
         if not addresses:
             raise Wrong(f"{name!r} must list at least one server")
         for sid, address in addresses.items():
-            if not UUID.fullmatch(sid):
+            if not UUID_PATTERN.fullmatch(sid):
                 raise Wrong(f"{name!r}: {sid!r} is not a UUID")
             check_address(address)
         return {sid.lower(): address for sid, address in addresses.items()}
@@ -93,17 +93,17 @@ class RecordReader:
 
 
 def check_address(address: object) -> None:
-    if not isinstance(address, str) or not ADDRESS.match(address):
+    if not isinstance(address, str) or not ADDRESS_PATTERN.match(address):
         raise Wrong(f"{address!r} is not a valid server address (expected tcp:IP:PORT, ssl:IP:PORT or unix:FILE)")
 
 
-def parse_header(members: Members) -> Header:
+def parse_header(members: JsonMembers) -> Header:
     """Parse a file's header. Raise :class:`Wrong` if it is invalid."""
     reader = RecordReader(members)
-    name, address, sid = reader.string("name"), reader.string("local_address"), reader.uuid("server_id")
-    cid = reader.uuid("cluster_id") if reader.has("cluster_id") else None
-    if reader.has("remote_addresses"):
-        remotes = tuple(reader.take("remote_addresses", list, "an array"))
+    name, address, sid = reader.read_string("name"), reader.read_string("local_address"), reader.read_uuid("server_id")
+    cid = reader.read_uuid("cluster_id") if reader.has_field("cluster_id") else None
+    if reader.has_field("remote_addresses"):
+        remotes = tuple(reader.read_field("remote_addresses", list, "an array"))
         for remote in remotes:
             check_address(remote)
         if not [remote for remote in remotes if remote != address]:
@@ -112,8 +112,8 @@ def parse_header(members: Members) -> Header:
         return Header(name, address, sid, cid, joining=True, remotes=remotes)
     if cid is None:
         raise Wrong("missing required field 'cluster_id'")
-    servers = tuple(reader.servers("prev_servers").items())
-    snap = (0, 0, (), None, None) if not reader.has("prev_index") else parse_snapshot(reader)
+    servers = tuple(reader.read_servers("prev_servers").items())
+    snap = (0, 0, (), None, None) if not reader.has_field("prev_index") else parse_snapshot(reader)
     reader.finish()
     index, term, data, timer, eid = snap
     return Header(
@@ -123,50 +123,52 @@ def parse_header(members: Members) -> Header:
 
 def parse_snapshot(reader: RecordReader) -> tuple[int, int, tuple[str, ...], int | None, str | None]:
     """Return the snapshot's index, term, data, election timer and last command ID."""
-    index, term = reader.number("prev_index"), reader.number("prev_term")
-    if not reader.has("prev_data"):
+    index, term = reader.read_number("prev_index"), reader.read_number("prev_term")
+    if not reader.has_field("prev_data"):
         raise Wrong("missing required field 'prev_data'")
-    text = reader.text("prev_data")
+    text = reader.source_text("prev_data")
     markers = parse_snapshot_markers(text)
-    eid = reader.uuid("prev_eid")
-    timer = reader.number("prev_election_timer") if reader.has("prev_election_timer") else None
+    eid = reader.read_uuid("prev_eid")
+    timer = reader.read_number("prev_election_timer") if reader.has_field("prev_election_timer") else None
     return index, term, (Json(text),) if markers is None else markers, timer, None if eid == NO_EID else eid
 
 
-def parse_record(members: Members) -> Record:
+def parse_record(members: JsonMembers) -> Record:
     """Parse a record other than the header. Raise :class:`Wrong` if it is invalid."""
     reader = RecordReader(members)
-    comment = reader.string("comment") if reader.has("comment") else None
+    comment = reader.read_string("comment") if reader.has_field("comment") else None
     record = parse_record_body(reader, comment)
     reader.finish()
     return record
 
 
 def parse_record_body(reader: RecordReader, comment: str | None) -> Record:
-    if reader.has("note"):
-        return NoteRecord(reader.string("note"), comment)
-    if reader.has("commit_index"):
-        return CommitRecord(reader.number("commit_index"))
-    term = reader.number("term")
-    if reader.has("leader"):
+    if reader.has_field("note"):
+        return NoteRecord(reader.read_string("note"), comment)
+    if reader.has_field("commit_index"):
+        return CommitRecord(reader.read_number("commit_index"))
+    term = reader.read_number("term")
+    if reader.has_field("leader"):
         return LeaderRecord(term, parse_server_id(reader, "leader"))
-    if reader.has("vote"):
+    if reader.has_field("vote"):
         return TermRecord(term, parse_server_id(reader, "vote"))
-    if not reader.has("index"):
+    if not reader.has_field("index"):
         return TermRecord(term, None)
-    index = reader.number("index")
-    servers = reader.servers("servers") if reader.has("servers") else None
-    timer = reader.number("election_timer") if reader.has("election_timer") else None
-    if not reader.has("data"):
+    index = reader.read_number("index")
+    servers = reader.read_servers("servers") if reader.has_field("servers") else None
+    timer = reader.read_number("election_timer") if reader.has_field("election_timer") else None
+    if not reader.has_field("data"):
         return EntryRecord(index, Entry(term, servers=servers, timer=timer))
-    reader.take("data", (list, dict), "an array or an object")
-    text = reader.text("data")
+    reader.read_field("data", (list, dict), "an array or an object")
+    text = reader.source_text("data")
     marker = parse_marker(text)
-    return EntryRecord(index, Entry(term, Json(text) if marker is None else marker, servers, timer, reader.uuid("eid")))
+    return EntryRecord(
+        index, Entry(term, Json(text) if marker is None else marker, servers, timer, reader.read_uuid("eid"))
+    )
 
 
 def parse_server_id(reader: RecordReader, name: str) -> str:
-    sid = reader.uuid(name)
+    sid = reader.read_uuid(name)
     if sid == NO_EID:
         raise Wrong(f"{name!r} is not a valid server ID (all zeros)")
     return sid
@@ -264,7 +266,7 @@ def serialize_data(data: str, schema: Schema | None) -> str:
 
 def eid_as_uuid(eid: str) -> str:
     """Return a command ID as a UUID. fake_raft's own IDs are not UUIDs, so they are hashed into one."""
-    return eid.lower() if UUID.fullmatch(eid) else str(uuid.uuid5(COMMAND_UUID_NAMESPACE, eid))
+    return eid.lower() if UUID_PATTERN.fullmatch(eid) else str(uuid.uuid5(COMMAND_UUID_NAMESPACE, eid))
 
 
 def serialize_servers(servers: Iterable[tuple[str, str]]) -> str:
@@ -278,7 +280,7 @@ def serialize_servers(servers: Iterable[tuple[str, str]]) -> str:
 
 
 def quote_uuid(what: str, value: str) -> str:
-    if not UUID.fullmatch(value) or value == NO_EID:
+    if not UUID_PATTERN.fullmatch(value) or value == NO_EID:
         raise Wrong(f"{what} {value!r} is not a UUID")
     return quote_string(value)
 

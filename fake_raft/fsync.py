@@ -44,7 +44,7 @@ class Syncer:
     def _start(self) -> None:
         self._busy = True
         delay = FSYNC_US[self._choices.choose(self._choice, len(FSYNC_US))] + self._disk.slow_us
-        self._clock.post(self._clock.now + delay, self._on_sync_finished, (self._ticket, len(self._disk.records)))
+        self._clock.call_at(self._clock.now + delay, self._on_sync_finished, (self._ticket, len(self._disk.records)))
 
     def _on_sync_finished(self, work: tuple[int, int]) -> None:
         ticket, records = work

@@ -18,7 +18,7 @@ DELAY_US = 1_000_000
 REORDER_US = (0, 700_000, 1_400_000)
 """The delays assigned to connections in round-robin order."""
 
-LOST_US = (0, 0, 200_000, 0, 0, 200_000, 0, 0, 600_000)
+LOST_PACKET_DELAY_US = (0, 0, 200_000, 0, 0, 200_000, 0, 0, 600_000)
 """The delay pattern for loss. Every third segment is lost, and every third lost segment is lost twice."""
 
 DeliverCallback = Callable[[Any, Any], None]
@@ -53,7 +53,7 @@ class LinkFaults:
         if queue:
             due = max(due, queue[-1][0])
         queue.append((due, item))
-        self._clock.post(due, self._deliver_due, source)
+        self._clock.call_at(due, self._deliver_due, source)
         return True
 
     def handshake_us(self, host: str, target: str) -> int:
@@ -78,7 +78,7 @@ class LinkFaults:
             return DELAY_US
         if kind == LOSS:
             self._sent += 1
-            return LOST_US[(self._sent - 1) % len(LOST_US)]
+            return LOST_PACKET_DELAY_US[(self._sent - 1) % len(LOST_PACKET_DELAY_US)]
         number = self._connection_numbers.setdefault(source, len(self._connection_numbers))
         return REORDER_US[number % len(REORDER_US)]
 

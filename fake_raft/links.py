@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fake_raft.messages import AddServer, Envelope, Hello, Message, RemoveServer
-from fake_raft.state import Connection, Dial, HangUp, Redial, State, nickname_of
+from fake_raft.state import CloseConnection, Connection, OpenConnection, ReopenConnection, State, nickname_of
 
 
 def reconcile_connections(s: State) -> None:
@@ -12,7 +12,7 @@ def reconcile_connections(s: State) -> None:
     outgoing = [connection for connection in s.connections.values() if connection.outgoing]
     for connection in outgoing:
         if not is_needed(s, connection):
-            s.out.append(HangUp(connection.id))
+            s.out.append(CloseConnection(connection.id))
             remove_connection(s, connection)
     dialled = [connection.address for connection in outgoing if connection.id in s.connections]
     targets: list[tuple[str, str | None]] = [(peer.address, peer.sid) for peer in s.peers.values()]
@@ -23,7 +23,7 @@ def reconcile_connections(s: State) -> None:
             dialled.append(address)
             number = next_connection_number(s)
             s.connections[number] = Connection(number, address, sid, outgoing=True, up=False)
-            s.out.append(Dial(number, address))
+            s.out.append(OpenConnection(number, address))
 
 
 def is_needed(s: State, connection: Connection) -> bool:
@@ -110,7 +110,7 @@ def accept_message(s: State, connection: Connection, envelope: Envelope, message
         s.routes.clear()
     if foreign or misrouted or connection.sid != source:
         if s.profile.resets_strangers:
-            s.out.append(Redial(connection.id))
+            s.out.append(ReopenConnection(connection.id))
         return False
     if isinstance(message, Hello | AddServer):
         connection.nickname = nickname_of(message.address, source)

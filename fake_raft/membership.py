@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fake_raft import elections, reconfiguration, replication
 from fake_raft.messages import AddServer, AddServerReply, Entry, RemoveServer, RemoveServerReply
-from fake_raft.replies import UNIXCTL, finish_leaving, send_add_server_reply, send_remove_server_reply
+from fake_raft.replies import UNIXCTL_REQUESTER, finish_leaving, send_add_server_reply, send_remove_server_reply
 from fake_raft.state import CATCHUP, COMMITTING, LEADER, REMOVE, STABLE, Peer, State
 
-JOIN_RETRY = 1000
+JOIN_RETRY_MS = 1000
 """The interval between join requests in milliseconds. It does not depend on the election timer."""
 
 
@@ -16,7 +16,7 @@ JOIN_RETRY = 1000
 
 def send_join_requests(s: State) -> None:
     """Send a join request on every connection and schedule a retry in one second."""
-    s.join_at = s.now + JOIN_RETRY
+    s.join_at = s.now + JOIN_RETRY_MS
     for connection in s.connections.values():
         s.send_on(connection, AddServer(s.address))
 
@@ -143,7 +143,7 @@ def send_leave_requests(s: State, choose: int, jitter: int) -> None:
         for peer in s.others:
             s.send(peer.sid, RemoveServer(s.sid))
     s.leave_at = s.now + delay
-    s.wake_by(s.leave_at)
+    s.schedule_wakeup_by(s.leave_at)
 
 
 def kick(s: State, text: str, choose: int, jitter: int) -> tuple[int, str]:
@@ -158,7 +158,7 @@ def kick(s: State, text: str, choose: int, jitter: int) -> tuple[int, str]:
         if s.leader is not None and s.send(s.leader, RemoveServer(target)):
             return 0, "sent removal request to leader"
         return 2, "failed to send removal request"
-    comment = remove_server(s, target, UNIXCTL)
+    comment = remove_server(s, target, UNIXCTL_REQUESTER)
     if not comment:
         return 0, "started removal"
     cluster = (s.cid or "0000")[:4]

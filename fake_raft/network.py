@@ -20,7 +20,7 @@ from fake_raft.link_delays import LinkFaults
 from fake_raft.messages import Envelope, Message
 from fake_raft.state import State
 
-MS = 1000
+US_PER_MS = 1000
 LINK_DELAY_US = 300
 EXTRA_DELAYS_US = (0, 100, 200, 400, 700, 1500, 4000, 12000)
 """The possible extra link delays, in microseconds. A random choice selects one, and the default adds none."""
@@ -28,7 +28,7 @@ EXTRA_DELAYS_US = (0, 100, 200, 400, 700, 1500, 4000, 12000)
 RETRANSMIT_US = 200_000
 """The minimum retransmission timeout on Linux. It doubles with each attempt."""
 
-SYN_PAUSES_MS = (1000, 2000, 4000, 8000)
+SYN_RETRY_DELAYS_MS = (1000, 2000, 4000, 8000)
 """The intervals between the kernel's attempts to connect to an unresponsive host."""
 
 
@@ -255,12 +255,12 @@ class Network:
         local_host = split_address(process.address)[0]
         now = self._clock.now
         if self.is_blocked(local_host, host, port) or self.is_blocked(host, local_host, port):
-            retry_at = now + SYN_PAUSES_MS[min(attempt, len(SYN_PAUSES_MS) - 1)] * MS
+            retry_at = now + SYN_RETRY_DELAYS_MS[min(attempt, len(SYN_RETRY_DELAYS_MS) - 1)] * US_PER_MS
             if retry_at < until_us:
-                self._clock.post(retry_at, self._connect_again, (process, number, address, until_us, attempt + 1))
+                self._clock.call_at(retry_at, self._connect_again, (process, number, address, until_us, attempt + 1))
             return
         handshake_delay_us = self.link_faults.handshake_us(local_host, host) if self._has_faults else 0
-        self._clock.post(
+        self._clock.call_at(
             now + 2 * self.delay_us + handshake_delay_us, self._complete_handshake, (process, number, address)
         )
 
@@ -308,7 +308,7 @@ class Network:
         else:
             end.last_delivery_us = at
         self.messages += 1
-        clock.post(at, self._deliver, (end, envelope, message))
+        clock.call_at(at, self._deliver, (end, envelope, message))
 
     def _run_hooks(self, end: ConnectionEnd, message: Message) -> bool:
         """Pass a message to the ``drop`` and ``tap`` hooks, and return whether it is dropped."""
@@ -325,7 +325,7 @@ class Network:
             return
         end.open = False
         end.last_delivery_us = max(end.last_delivery_us, self._clock.now + self.delay_us)
-        self._clock.post(end.last_delivery_us, self._deliver_end_of_stream, end)
+        self._clock.call_at(end.last_delivery_us, self._deliver_end_of_stream, end)
 
     def _deliver(self, parcel: MessageInFlight) -> None:
         """Deliver a message directly in the common fault-free case, otherwise through :meth:`_handle_arrival`."""
@@ -366,7 +366,7 @@ class Network:
                 self._ends.pop(source, None)
                 self._ends.pop(end, None)
             elif end.powered_off or end.held:  # The peer lost power, or it died and a partition still holds its data.
-                self._clock.post(self._clock.now + self.delay_us, self._reset, source)
+                self._clock.call_at(self._clock.now + self.delay_us, self._reset, source)
             return
         end.last_heard_us = self._clock.now
         owner = end.owner
@@ -417,7 +417,7 @@ class Network:
         while at <= self._clock.now:
             pause *= 2
             at += pause
-        self._clock.post(at, self._retransmit, end)
+        self._clock.call_at(at, self._retransmit, end)
 
     def _retransmit(self, end: ConnectionEnd) -> None:
         if not end.held:
@@ -442,7 +442,7 @@ class Network:
         self.fault_free = False
         self._start_probe_timers()
 
-    def ends_of(self, process: NetworkProcess) -> list[ConnectionEnd]:
+    def connection_ends_of(self, process: NetworkProcess) -> list[ConnectionEnd]:
         """Return the process's open connection ends, oldest first."""
         return [end for end in self._ends if end.owner is process and end.open]
 
@@ -463,22 +463,22 @@ class Network:
         now = self._clock.now
         for end in list(self._ends):
             if end.open and not end.has_probe_timer and self._is_peer_unresponsive(end):
-                interval = end.owner.probe_ms * MS
+                interval = end.owner.probe_ms * US_PER_MS
                 # The idle peer replied to every probe, so it was last heard from at most one interval ago.
-                shortest = min(interval, end.peer.owner.probe_ms * MS)
+                shortest = min(interval, end.peer.owner.probe_ms * US_PER_MS)
                 heard = now - (now - end.last_heard_us) % shortest
                 end.last_heard_us = max(end.last_heard_us, heard)
                 end.has_probe_timer = True
-                self._clock.post(max(now, end.last_heard_us + 2 * interval), self._on_probe_timeout, end)
+                self._clock.call_at(max(now, end.last_heard_us + 2 * interval), self._on_probe_timeout, end)
 
     def _on_probe_timeout(self, end: ConnectionEnd) -> None:
         end.has_probe_timer = False
         if not end.open or not end.owner.alive or end.owner.paused or not self._is_peer_unresponsive(end):
             return
-        due = end.last_heard_us + 2 * end.owner.probe_ms * MS
+        due = end.last_heard_us + 2 * end.owner.probe_ms * US_PER_MS
         if due > self._clock.now:
             end.has_probe_timer = True
-            self._clock.post(due, self._on_probe_timeout, end)
+            self._clock.call_at(due, self._on_probe_timeout, end)
             return
         self.close(end)
         end.owner.on_closed(end)

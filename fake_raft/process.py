@@ -9,36 +9,46 @@ from typing import Any, NamedTuple, TypeAlias
 from fake_raft.backlog import Backlog
 from fake_raft.clients import CommitCallback, Transactions
 from fake_raft.clock import VirtualClock
-from fake_raft.disk import RECORDS, Disk, Header, Record
+from fake_raft.disk import RECORD_TYPES, Disk, Header, Record
 from fake_raft.fsync import Syncer
 from fake_raft.full_disk import apply_failed_write
 from fake_raft.messages import Envelope, Message, Servers
-from fake_raft.network import MS, Choices, ConnectionEnd, Network, split_address
+from fake_raft.network import US_PER_MS, Choices, ConnectionEnd, Network, split_address
 from fake_raft.profile import PreVote, Profile
 from fake_raft.reconnect import ReconnectSession
-from fake_raft.server import TICK, Accepted, Down, ElectionArmed, Event, Reply, Server, Tick, Up
+from fake_raft.server import (
+    TICK,
+    ConnectionAccepted,
+    ConnectionDown,
+    ConnectionUp,
+    ElectionTimerArmed,
+    Event,
+    Reply,
+    Server,
+    Tick,
+)
 from fake_raft.state import (
     LEADER,
-    Applied,
-    Completed,
-    Dial,
-    Died,
+    CloseConnection,
+    CommandCompleted,
     DropDatabase,
     Effect,
-    HangUp,
-    Redial,
+    EntryApplied,
+    OpenConnection,
+    ReopenConnection,
     RequestElectionJitter,
     Rewrite,
+    ScheduleWakeup,
+    ServerCrashed,
     State,
     Sync,
-    Wake,
 )
 from fake_raft.status import Ages, CommandReply, ServerStatus, build_ages, build_status, status_line
 
 UNKNOWN_CLUSTER = "unknown cluster"
 ELECTION_RANGE_MS = 1000
 """The range of the random part of an election timeout. It does not depend on the election timer (ovsdb/raft.c)."""
-FAILED_TERMS = 2
+MAX_FAILED_TERMS = 2
 """The number of terms without a leader after which the default election jitter varies by term."""
 
 LISTEN_RETRY_US = 1_000_000
@@ -126,7 +136,7 @@ class Process:
 
     def ages(self) -> Ages:
         """Return the time-dependent fields of :meth:`status`. Call this only if the server has a status."""
-        return build_ages(self._state, self._clock.now // MS)
+        return build_ages(self._state, self._clock.now // US_PER_MS)
 
     @property
     def health(self) -> tuple[str, str] | None:
@@ -145,7 +155,7 @@ class Process:
 
     def status(self) -> ServerStatus | None:
         """Run ``cluster/status``. Return None if the process is dead or has dropped the database (see ``error``)."""
-        return build_status(self._state, self._clock.now // MS) if self._running else None
+        return build_status(self._state, self._clock.now // US_PER_MS) if self._running else None
 
     @property
     def is_leader(self) -> bool:
@@ -173,7 +183,7 @@ class Process:
         return self._state.applied if self._running else 0
 
     @property
-    def answers_reads(self) -> bool:
+    def can_serve_reads(self) -> bool:
         """Whether the server currently responds to reads.
 
         Reads block while the log has an unapplied command. This was measured on OVS 3.1.0 after a leader lost quorum
@@ -228,7 +238,7 @@ class Process:
         if not self._running:
             return CommandReply(2, UNKNOWN_CLUSTER)
         server = self._server
-        code, text = command(server, self._clock.now // MS)
+        code, text = command(server, self._clock.now // US_PER_MS)
         self._network.changes += 1
         self._apply_effects(server.finish())
         return CommandReply(code, text)
@@ -253,7 +263,7 @@ class Process:
         self.alive = self._running = True
         self._listen()
         self._network.changes += 1
-        self._apply_effects(self._server.start(self._clock.now // MS))
+        self._apply_effects(self._server.start(self._clock.now // US_PER_MS))
 
     def _listen(self) -> None:
         if self._running and not self._network.listen(self):
@@ -284,7 +294,7 @@ class Process:
         """
         if self._running and not self.paused:
             server = self._server
-            server.transfer_leadership(self._clock.now // MS, self._pick_target(), step_down=False)
+            server.transfer_leadership(self._clock.now // US_PER_MS, self._pick_target(), step_down=False)
             self._apply_effects(server.finish())
         self.kill()
 
@@ -341,13 +351,17 @@ class Process:
         self._submit_transactions()
         self._apply_effects(self._server.finish())
 
-    def hang_up(self, done: CommitCallback) -> None:
+    def disconnect_client(self, done: CommitCallback) -> None:
         """Disconnect a client of :meth:`execute`. ``done`` is not called, but the transaction may still commit."""
         self._transactions.drop(done)
 
     def _submit_transactions(self) -> None:
         self._transactions.submit(self._server, self._clock.now)
-        if self.disk.full and self._state.role is LEADER and any(type(effect) in RECORDS for effect in self._state.out):
+        if (
+            self.disk.full
+            and self._state.role is LEADER
+            and any(type(effect) in RECORD_TYPES for effect in self._state.out)
+        ):
             self._fail()
 
     def _fail(self) -> None:
@@ -364,7 +378,7 @@ class Process:
 
     def _handle_event(self, event: Event) -> None:
         self._network.changes += 1
-        self._apply_effects(self._server.handle(self._clock.now // MS, event))
+        self._apply_effects(self._server.handle(self._clock.now // US_PER_MS, event))
 
     def _apply_effects(self, effects: list[Effect]) -> None:
         for effect in effects:
@@ -374,7 +388,7 @@ class Process:
                 end = self.ends.get(number)
                 if end is not None:
                     self._network.send(end, envelope, message, routine)
-            elif kind in RECORDS:
+            elif kind in RECORD_TYPES:
                 if not self.disk.full:
                     self.disk.records.append(effect)  # type: ignore[arg-type]
                 elif apply_failed_write(self.disk, effect, self._state):  # type: ignore[arg-type]
@@ -389,12 +403,12 @@ class Process:
                 self._network.changes += 1
                 self._apply_effects(self._server.finish())
 
-    def _schedule_wake(self, effect: Wake) -> None:
+    def _schedule_wake(self, effect: ScheduleWakeup) -> None:
         """Schedule the requested wake-up, unless an earlier time has superseded it."""
         if effect[0] == self._state.wake:
             self._wake = wake = self._wake + 1
-            clock, at = self._clock, effect[0] * MS
-            clock.post(at if at > clock.now else clock.now, self._on_wake, wake)
+            clock, at = self._clock, effect[0] * US_PER_MS
+            clock.call_at(at if at > clock.now else clock.now, self._on_wake, wake)
 
     def _choose_election_jitter(self) -> int:
         """Return the random part of an election timeout in milliseconds.
@@ -404,11 +418,11 @@ class Process:
         servers avoid this by picking a new random value each time.
         """
         s, chosen, stagger = self._state, self._choices.choose(self._jitter, ELECTION_RANGE_MS), self._stagger
-        if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > FAILED_TERMS:
+        if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > MAX_FAILED_TERMS:
             stagger = zlib.crc32(f"{s.term} {self.name}".encode())
         return (chosen + stagger) % ELECTION_RANGE_MS
 
-    def _on_applied(self, effect: Applied) -> None:
+    def _on_applied(self, effect: EntryApplied) -> None:
         for callback in self.on_applied:
             callback(self, effect.position, effect.data)
 
@@ -422,15 +436,15 @@ class Process:
             return
         self.disk.rewrite(effect.header, effect.records)
 
-    def _abort(self, effect: Died) -> None:
+    def _abort(self, effect: ServerCrashed) -> None:
         self.death = effect.text
         self.kill()
 
-    def _open_connection(self, effect: Dial) -> None:
+    def _open_connection(self, effect: OpenConnection) -> None:
         number = effect.connection
         self._sessions[number] = ReconnectSession(self._clock, self._network, self, number, effect.address)
 
-    def _reopen_connection(self, effect: Redial) -> None:
+    def _reopen_connection(self, effect: ReopenConnection) -> None:
         end = self.ends.get(effect.connection)
         if end is not None:
             self._network.close(end)
@@ -460,7 +474,9 @@ class Process:
             return
         s, network = self._state, self._network
         changes, role = network.changes, s.role
-        is_waiting = s.election_at is None and self._clock.now < s.election_min * MS and not (s.joining or s.commands)
+        is_waiting = (
+            s.election_at is None and self._clock.now < s.election_min * US_PER_MS and not (s.joining or s.commands)
+        )
         is_routine = (role is LEADER or is_waiting) and not s.leaving and not self._transactions.waiting
         self._handle_event(self._tick())
         if is_routine and s.role is role:  # Heartbeats, quorum checks and waiting do not change the status.
@@ -476,7 +492,7 @@ class Process:
             self._deferred_sync_ticket = ticket
         elif self._running:
             self._network.changes += 1
-            self._apply_effects(self._server.handle_synced(self._clock.now // MS, ticket))
+            self._apply_effects(self._server.handle_synced(self._clock.now // US_PER_MS, ticket))
 
     # -- connections (fake_raft.network.Host) -------------------------------------------------------------------------
 
@@ -487,7 +503,7 @@ class Process:
             return
         end.number = self._server.allocate_connection_number()
         self.ends[end.number] = end
-        self._handle_event(Accepted(end.number))
+        self._handle_event(ConnectionAccepted(end.number))
 
     def on_established(self, number: int, end: ConnectionEnd) -> None:
         """Handle the establishment of an outgoing connection."""
@@ -496,7 +512,7 @@ class Process:
             self._network.close(end)
             return
         self.ends[number] = end
-        self._handle_event(Up(number))
+        self._handle_event(ConnectionUp(number))
 
     def on_refused(self, number: int) -> None:
         """Handle a connection attempt that was refused because no process listens at the address."""
@@ -514,14 +530,14 @@ class Process:
         if session is not None:
             session.on_connection_lost()
         if self._running:
-            self._handle_event(Down(number))
+            self._handle_event(ConnectionDown(number))
 
     def on_received(self, end: ConnectionEnd, envelope: Envelope, message: Message) -> None:
         """Pass an incoming message to the server and perform the resulting effects."""
         if self._running:
             s = self._state
             repeats = s.repeats
-            effects = self._server.receive(self._clock.now // MS, end.number, envelope, message)
+            effects = self._server.receive(self._clock.now // US_PER_MS, end.number, envelope, message)
             if s.repeats == repeats:
                 self._network.changes += 1
             if effects or self._transactions.waiting:
@@ -530,15 +546,17 @@ class Process:
 
 EFFECT_HANDLERS: dict[type, Callable[[Process, Any], None]] = {
     Sync: lambda process, effect: process._syncer.request(effect[0]),
-    Wake: Process._schedule_wake,
-    RequestElectionJitter: lambda process, _: process._handle_event(ElectionArmed(process._choose_election_jitter())),
-    Applied: Process._on_applied,
-    Completed: lambda process, effect: process._transactions.handle_result(effect.eid, effect.status),
+    ScheduleWakeup: Process._schedule_wake,
+    RequestElectionJitter: lambda process, _: process._handle_event(
+        ElectionTimerArmed(process._choose_election_jitter())
+    ),
+    EntryApplied: Process._on_applied,
+    CommandCompleted: lambda process, effect: process._transactions.handle_result(effect.eid, effect.status),
     Rewrite: Process._rewrite_file,
-    Died: Process._abort,
-    Dial: Process._open_connection,
-    HangUp: lambda process, effect: process._close_connection(effect.connection),
-    Redial: Process._reopen_connection,
+    ServerCrashed: Process._abort,
+    OpenConnection: Process._open_connection,
+    CloseConnection: lambda process, effect: process._close_connection(effect.connection),
+    ReopenConnection: Process._reopen_connection,
     DropDatabase: Process._drop_database,
 }
 """The handler for each type of effect, except for sending messages and saving records."""

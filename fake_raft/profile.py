@@ -45,13 +45,13 @@ OVS_3_1 = Profile("3.1", PreVote.NONE, False, False, False, False)
 OVS_3_5 = Profile("3.5", PreVote.EARLY, True, False, False, False)
 OVS_NEWEST = Profile("newest", PreVote.FULL, True, True, True, True)
 
-NEVER = 1 << 30
+UNREACHED_PATCH_LEVEL = 1 << 30
 """A patch level that no release reaches, used for branches that never received a fix."""
 
-JOIN_FIX = {(2, 17): 10, (3, 0): 7, (3, 1): 5, (3, 2): 3, (3, 3): 1}
-LEAVE_FIX = {(3, 3): 5, (3, 4): 3, (3, 5): 1}
-DISRUPTION_FIX = {(3, 3): 8, (3, 4): 5, (3, 5): 3, (3, 6): 2}
-PRE_VOTE_FIX = {(3, 3): 9, (3, 4): 6, (3, 5): 4, (3, 6): 3, (3, 7): 1}
+JOIN_FIX_VERSIONS = {(2, 17): 10, (3, 0): 7, (3, 1): 5, (3, 2): 3, (3, 3): 1}
+LEAVE_FIX_VERSIONS = {(3, 3): 5, (3, 4): 3, (3, 5): 1}
+DISRUPTION_FIX_VERSIONS = {(3, 3): 8, (3, 4): 5, (3, 5): 3, (3, 6): 2}
+PRE_VOTE_FIX_VERSIONS = {(3, 3): 9, (3, 4): 6, (3, 5): 4, (3, 6): 3, (3, 7): 1}
 
 
 def by_version(version: str) -> Profile:
@@ -71,14 +71,14 @@ def by_version(version: str) -> Profile:
         raise ValueError(f"no profile for OVS {version}: the simulator supports 2.17 and later")
 
     def has_fix(fix: dict[tuple[int, int], int]) -> bool:
-        return patch >= fix.get(branch, 0 if branch > max(fix) else NEVER)
+        return patch >= fix.get(branch, 0 if branch > max(fix) else UNREACHED_PATCH_LEVEL)
 
     early = PreVote.NONE if branch < (3, 3) else PreVote.EARLY
-    disruption = has_fix(DISRUPTION_FIX)
+    disruption = has_fix(DISRUPTION_FIX_VERSIONS)
     switches = (
-        PreVote.FULL if has_fix(PRE_VOTE_FIX) else early,
-        has_fix(JOIN_FIX),
-        has_fix(LEAVE_FIX),
+        PreVote.FULL if has_fix(PRE_VOTE_FIX_VERSIONS) else early,
+        has_fix(JOIN_FIX_VERSIONS),
+        has_fix(LEAVE_FIX_VERSIONS),
         disruption,
         disruption,
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fake_raft.clock import Timer, VirtualClock
-from fake_raft.network import MS, ConnectionEnd, Network, NetworkProcess
+from fake_raft.network import US_PER_MS, ConnectionEnd, Network, NetworkProcess
 
 MIN_BACKOFF_MS, MAX_BACKOFF_MS = 1000, 8000
 
@@ -35,7 +35,7 @@ class ReconnectSession:
             self.end = None
 
     def _dial(self) -> None:
-        timeout_us = max(1000, self._backoff_ms) * MS
+        timeout_us = max(1000, self._backoff_ms) * US_PER_MS
         self._timer = self._clock.call_later(timeout_us, self.on_connect_failed)
         self._network.connect(self._owner, self.number, self.address, self._clock.now + timeout_us)
 
@@ -57,7 +57,7 @@ class ReconnectSession:
         """Schedule a reconnect after the connection closed. A short-lived connection counts as a failed attempt."""
         end, self.end = self.end, None
         lived_us = end.last_heard_us - self._connected_us if end is not None else 0
-        self._back_off(escalate=lived_us < self._backoff_ms * MS)
+        self._back_off(escalate=lived_us < self._backoff_ms * US_PER_MS)
 
     def _back_off(self, *, escalate: bool) -> None:
         if self._timer is not None:
@@ -66,4 +66,4 @@ class ReconnectSession:
             self._backoff_ms = MIN_BACKOFF_MS
         else:
             self._backoff_ms = min(2 * self._backoff_ms, MAX_BACKOFF_MS)
-        self._timer = self._clock.call_later(self._backoff_ms * MS, self._dial)
+        self._timer = self._clock.call_later(self._backoff_ms * US_PER_MS, self._dial)

@@ -13,16 +13,16 @@ from fake_raft.state import (
     FOLLOWER,
     LEADER,
     STABLE,
-    Applied,
-    Died,
-    EntryWait,
+    EntryApplied,
+    EntrySyncWaiter,
     Peer,
     Rewrite,
+    ServerCrashed,
     State,
 )
 
-CRASH = "Segmentation fault"
-ABORT = "assertion raft->commit_index < raft->log_end failed in raft_peek_next_entry()"
+SEGFAULT_MESSAGE = "Segmentation fault"
+ASSERTION_FAILURE_MESSAGE = "assertion raft->commit_index < raft->log_end failed in raft_peek_next_entry()"
 
 
 def send_heartbeats(s: State) -> None:
@@ -137,7 +137,7 @@ def write_entries(s: State, first: int, entries: tuple[Entry, ...]) -> None:
     for entry in entries[offset:]:
         s.write(entry)
         reconfigured = reconfigured or entry.servers is not None
-    s.waiters.append(EntryWait(s.sync(), s.log.end - 1))
+    s.waiters.append(EntrySyncWaiter(s.sync(), s.log.end - 1))
     if reconfigured:
         s.apply_configuration(s.log.servers())
 
@@ -181,7 +181,7 @@ def apply_committed(s: State) -> None:
     """Apply the committed entries to the database, as the server's main loop does after each event."""
     if s.commit >= s.log.end:
         s.died = True
-        s.out.append(Died(ABORT))
+        s.out.append(ServerCrashed(ASSERTION_FAILURE_MESSAGE))
         return
     if s.joining:
         return
@@ -194,7 +194,7 @@ def apply_committed(s: State) -> None:
         if data is not None:
             s.rows.append(data)
             s.applied_eid = eid
-            s.out.append(Applied(index, data))
+            s.out.append(EntryApplied(index, data))
     s.applied = s.commit
 
 
@@ -342,7 +342,7 @@ def compact(s: State) -> str | None:
     if s.joining or s.lacks_database:
         # There is no database yet, and OVS does not check for that. 3.1.0, 3.5.0 and 4.0 crash (measured).
         s.died = True
-        s.out.append(Died(CRASH))
+        s.out.append(ServerCrashed(SEGFAULT_MESSAGE))
         return "no server"
     for state, text in ((s.leaving, "while leaving"), (s.left, "after leaving")):
         if state:

@@ -6,7 +6,7 @@ from fake_raft.disk import NoteRecord
 from fake_raft.messages import AddServerReply, RemoveServerReply
 from fake_raft.state import State
 
-UNIXCTL = None
+UNIXCTL_REQUESTER = None
 """The requester of a removal started by an operator through unixctl. It gets no reply on completion."""
 
 

@@ -34,14 +34,14 @@ from fake_raft.replies import send_remove_server_reply
 from fake_raft.startup import open_file
 from fake_raft.state import (
     LEADER,
-    NEVER,
+    NO_DEADLINE_MS,
     DropDatabase,
     Effect,
-    EntryWait,
-    MessageWait,
+    EntrySyncWaiter,
+    MessageSyncWaiter,
     RequestElectionJitter,
     State,
-    TermWait,
+    TermSyncWaiter,
 )
 
 
@@ -59,34 +59,34 @@ class Tick(NamedTuple):
 TICK = Tick()
 
 
-class ElectionArmed(NamedTuple):
+class ElectionTimerArmed(NamedTuple):
     """An event that supplies the random part of the election timeout (ms)."""
 
     jitter: int
 
 
-class Accepted(NamedTuple):
+class ConnectionAccepted(NamedTuple):
     """An event for an incoming connection. Its number comes from :meth:`Server.allocate_connection_number`."""
 
     connection: int
 
 
-class Up(NamedTuple):
+class ConnectionUp(NamedTuple):
     """An event for an established outgoing connection."""
 
     connection: int
 
 
-class Down(NamedTuple):
+class ConnectionDown(NamedTuple):
     """An event for a connection that closed for any reason other than this server's HangUp."""
 
     connection: int
 
 
-Event: TypeAlias = Tick | ElectionArmed | Accepted | Up | Down
+Event: TypeAlias = Tick | ElectionTimerArmed | ConnectionAccepted | ConnectionUp | ConnectionDown
 Reply: TypeAlias = tuple[int, str]
 
-TERM_CHECKED = frozenset((AppendReply, VoteReply, InstallSnapshot, InstallSnapshotReply, BecomeLeader))
+TERM_CHECKED_MESSAGES = frozenset((AppendReply, VoteReply, InstallSnapshot, InstallSnapshotReply, BecomeLeader))
 """Message types that are dropped if their term is stale, and that advance the server's term if theirs is later.
 
 Append requests and vote requests have their own rules.
@@ -104,7 +104,7 @@ def _handle_append_request(s: State, source: str, request: AppendRequest) -> Non
         replication.send_append_reply(s, source, request, ok=False)
 
 
-HANDLERS: dict[type, Callable[[State, str, Any], None]] = {
+MESSAGE_HANDLERS: dict[type, Callable[[State, str, Any], None]] = {
     Hello: lambda _s, _source, _message: None,
     AppendRequest: _handle_append_request,
     AppendReply: replication.handle_append_reply,
@@ -135,11 +135,11 @@ class Server:
         """Start the server and return its first effects. Only a sole member campaigns before its election timeout."""
         s = self.state
         s.now = now
-        s.join_at = now + membership.JOIN_RETRY
+        s.join_at = now + membership.JOIN_RETRY_MS
         if not s.joining and len(s.peers) == 1:
             elections.start_election(s, pre_vote=False, transfer=False)
         s.reset_election()
-        s.wake_by(s.deadline())
+        s.schedule_wakeup_by(s.deadline())
         return self.finish()
 
     def allocate_connection_number(self) -> int:
@@ -173,8 +173,8 @@ class Server:
             if peer is not None:
                 peer.last_msg = now
             kind = type(message)
-            if kind not in TERM_CHECKED or message.term == s.term or self._accept_term(message.term):  # type: ignore[union-attr]
-                HANDLERS[kind](s, source, message)
+            if kind not in TERM_CHECKED_MESSAGES or message.term == s.term or self._accept_term(message.term):  # type: ignore[union-attr]
+                MESSAGE_HANDLERS[kind](s, source, message)
             if new:
                 s.repeats = repeats  # The first message on a connection never counts as a repeat.
         if s.needs_connection_update or s.left or s.applied != s.commit or s.commit >= s.log.end:
@@ -203,12 +203,12 @@ class Server:
         while waiters and waiters[0][0] <= ticket:
             waiter = waiters.pop(0)
             kind = type(waiter)
-            if kind is MessageWait:
+            if kind is MessageSyncWaiter:
                 self._send_deferred_message(waiter)  # type: ignore[arg-type]
-            elif kind is EntryWait:
+            elif kind is EntrySyncWaiter:
                 replication.handle_entry_synced(s, waiter[1])  # type: ignore[arg-type]
             else:
-                assert type(waiter) is TermWait, "unexpected waiter type"
+                assert type(waiter) is TermSyncWaiter, "unexpected waiter type"
                 s.synced_term, s.synced_vote = waiter.term, waiter.vote
 
     def _accept_term(self, term: int) -> bool:
@@ -248,25 +248,25 @@ class Server:
     def _handle_event(self, event: Event) -> None:
         s = self.state
         match event:
-            case ElectionArmed(jitter):
-                if s.election_at == NEVER and s.election_min != NEVER:
+            case ElectionTimerArmed(jitter):
+                if s.election_at == NO_DEADLINE_MS and s.election_min != NO_DEADLINE_MS:
                     s.election_at = s.election_min + jitter
-                    s.wake_by(s.election_at)
-            case Accepted(connection):
+                    s.schedule_wakeup_by(s.election_at)
+            case ConnectionAccepted(connection):
                 links.handle_accepted(s, connection)
-            case Up(connection):
+            case ConnectionUp(connection):
                 links.handle_connected(s, connection)
-            case Down(connection):
+            case ConnectionDown(connection):
                 links.handle_disconnected(s, connection)
 
     def _tick(self, tick: Tick) -> None:
         s = self.state
         now = s.now
-        s.wake = NEVER
+        s.wake = NO_DEADLINE_MS
         if not s.joining:
             if s.election_at is None:
                 if now >= s.election_min:
-                    s.election_at = NEVER
+                    s.election_at = NO_DEADLINE_MS
                     s.out.append(RequestElectionJitter(s.timer))
             elif now >= s.election_at:
                 elections.handle_timeout(s)
@@ -281,10 +281,10 @@ class Server:
                 commands.expire_commands(s)
             s.schedule_ping()
         due = s.deadline()
-        if due < NEVER:
-            s.wake_by(due)
+        if due < NO_DEADLINE_MS:
+            s.schedule_wakeup_by(due)
 
-    def _send_deferred_message(self, waiter: MessageWait) -> None:
+    def _send_deferred_message(self, waiter: MessageSyncWaiter) -> None:
         """Send a deferred message, unless its term is stale or the peer is not connected."""
         s = self.state
         term = getattr(waiter.message, "term", 0)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fake_raft.disk import CommitRecord, Disk, EntryRecord, LeaderRecord, NoteRecord, Record, TermRecord
 from fake_raft.profile import Profile
-from fake_raft.state import DEFAULT_TIMER, State
+from fake_raft.state import DEFAULT_ELECTION_TIMER_MS, State
 
 
 class StartRefused(Exception):
@@ -33,7 +33,7 @@ def open_file(disk: Disk, profile: Profile) -> State:
         except StartRefused as error:
             raise StartRefused(f"error reading record {number} from {header.name} log: {error}") from None
     s.synced_term, s.synced_vote, s.log_synced = s.term, s.vote, s.log.end - 1
-    s.timer = s.log.timer_up_to(s.commit) or DEFAULT_TIMER
+    s.timer = s.log.timer_up_to(s.commit) or DEFAULT_ELECTION_TIMER_MS
     servers = s.log.servers()
     if s.sid not in servers:
         raise StartRefused("server does not belong to cluster")

@@ -26,9 +26,9 @@ from fake_raft.profile import Profile
 
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
 STABLE, CATCHUP, CAUGHT_UP, COMMITTING, REMOVE = "stable", "catchup", "caught up", "committing", "removing"
-DEFAULT_TIMER = 1000
+DEFAULT_ELECTION_TIMER_MS = 1000
 JOINER_PROBE_MS = 601_000
-NEVER = 1 << 60
+NO_DEADLINE_MS = 1 << 60
 
 
 class Sync(NamedTuple):
@@ -52,26 +52,28 @@ produces one.
 """
 
 
-class Dial(NamedTuple):
-    """An effect that keeps connection number ``connection`` open to ``address``, retrying until :class:`HangUp`."""
+class OpenConnection(NamedTuple):
+    """An effect that keeps connection number ``connection`` open to ``address``, retrying until
+    :class:`CloseConnection`.
+    """
 
     connection: int
     address: str
 
 
-class HangUp(NamedTuple):
+class CloseConnection(NamedTuple):
     """An effect that closes a connection permanently, after all messages sent so far."""
 
     connection: int
 
 
-class Redial(NamedTuple):
+class ReopenConnection(NamedTuple):
     """An effect that closes a connection immediately. An outgoing connection is retried as after any failure."""
 
     connection: int
 
 
-class Wake(NamedTuple):
+class ScheduleWakeup(NamedTuple):
     """An effect that schedules a Tick for ``at`` (ms), replacing the previous one.
 
     It is ignored if ``State.wake`` has changed to another time since.
@@ -86,12 +88,12 @@ class RequestElectionJitter(NamedTuple):
     base: int
 
 
-class Applied(NamedTuple):
+class EntryApplied(NamedTuple):
     position: int
     data: str
 
 
-class Completed(NamedTuple):
+class CommandCompleted(NamedTuple):
     """An effect that reports a client command's result: ``success``, or the reason why it must be retried."""
 
     eid: str
@@ -102,7 +104,7 @@ class DropDatabase(NamedTuple):
     """An effect that drops the database. The status is ``unknown cluster`` from then on."""
 
 
-class Died(NamedTuple):
+class ServerCrashed(NamedTuple):
     """An effect that aborts the process with the message ``text``."""
 
     text: str
@@ -113,15 +115,15 @@ Effect: TypeAlias = (
     | Sync
     | Rewrite
     | Send
-    | Dial
-    | HangUp
-    | Redial
-    | Wake
+    | OpenConnection
+    | CloseConnection
+    | ReopenConnection
+    | ScheduleWakeup
     | RequestElectionJitter
-    | Applied
-    | Completed
+    | EntryApplied
+    | CommandCompleted
     | DropDatabase
-    | Died
+    | ServerCrashed
 )
 """An action that a server requests from its host.
 
@@ -129,7 +131,7 @@ A bare record is appended to the file. Nothing waits for it to be durable until 
 """
 
 
-class TermWait(NamedTuple):
+class TermSyncWaiter(NamedTuple):
     """A term and vote that are durable once the sync with this ticket completes."""
 
     ticket: int
@@ -137,12 +139,12 @@ class TermWait(NamedTuple):
     vote: str | None
 
 
-class EntryWait(NamedTuple):
+class EntrySyncWaiter(NamedTuple):
     ticket: int
     position: int
 
 
-class MessageWait(NamedTuple):
+class MessageSyncWaiter(NamedTuple):
     """A message that is held until the state which it exposes is durable, and until all earlier waits have ended."""
 
     ticket: int
@@ -252,7 +254,7 @@ class State:
         self.commit = 0
         # Sync progress.
         self.ticket = 0
-        self.waiters: list[TermWait | EntryWait | MessageWait] = []
+        self.waiters: list[TermSyncWaiter | EntrySyncWaiter | MessageSyncWaiter] = []
         self.synced_term = 0
         self.synced_vote: str | None = None
         self.log_synced = 0
@@ -267,7 +269,7 @@ class State:
         self.applied_eid: str | None = None
         self.rows: list[str] = []
         self._served: tuple[list[str], tuple[str, ...]] = ([], ())
-        self.timer = DEFAULT_TIMER
+        self.timer = DEFAULT_ELECTION_TIMER_MS
         self.timer_new: int | None = None
         self.remotes = list(header.remotes)
         self.servers: Servers = {}
@@ -294,12 +296,12 @@ class State:
         """Initialize the timestamps and deadlines, all in milliseconds."""
         self.now = 0
         self.election_base = 0
-        self.election_min = NEVER
+        self.election_min = NO_DEADLINE_MS
         self.election_at: int | None = None
         self.ping_at = 0
         self.join_at = 0
         self.leave_at = 0
-        self.wake = NEVER
+        self.wake = NO_DEADLINE_MS
         self.election_started: int | None = None
         self.election_reason = "timeout"
         self.election_won: int | None = None
@@ -318,7 +320,7 @@ class State:
     def set_term(self, term: int, vote: str | None) -> None:
         self.term, self.vote = term, vote
         self.save(TermRecord(term, vote))
-        self.waiters.append(TermWait(self.sync(), term, vote))
+        self.waiters.append(TermSyncWaiter(self.sync(), term, vote))
 
     def write(self, entry: Entry) -> int:
         """Append an entry to the local log and file, and return its index."""
@@ -360,7 +362,7 @@ class State:
         if connection is None:
             return False
         if self.waiters and not self.is_synced(message):
-            self.waiters.append(MessageWait(0, sid, message))
+            self.waiters.append(MessageSyncWaiter(0, sid, message))
             return True
         envelope = connection.envelope or self.create_envelope(connection)
         self.out.append((connection.id, envelope, message, routine))
@@ -384,23 +386,23 @@ class State:
         self.election_base = self.now
         self.election_min = self.now + self.timer
         self.election_at = None
-        self.wake_by(self.election_min)
+        self.schedule_wakeup_by(self.election_min)
 
-    def wake_by(self, at: int) -> None:
+    def schedule_wakeup_by(self, at: int) -> None:
         """Request a wake-up no later than ``at`` (ms)."""
         if at < self.wake:
             self.wake = at
-            self.out.append(Wake(at))
+            self.out.append(ScheduleWakeup(at))
 
     def schedule_ping(self) -> None:
         self.ping_at = self.now + self.timer // 3
         if self.role is LEADER or self.commands:
-            self.wake_by(self.ping_at)
+            self.schedule_wakeup_by(self.ping_at)
 
     def deadline(self) -> int:
         """Return the time of the next scheduled action (ms)."""
         if self.left or self.died:
-            return NEVER
+            return NO_DEADLINE_MS
         if self.joining:
             due = self.join_at
         else:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from fake_raft.hash_order import bucket_order
 from fake_raft.state import CANDIDATE, CATCHUP, CAUGHT_UP, COMMITTING, LEADER, REMOVE, Peer, State
 
-PHASES = {
+PHASE_LABELS = {
     CATCHUP: "adding: catchup",
     CAUGHT_UP: "adding: caught up",
     COMMITTING: "adding: committing",
@@ -165,7 +165,7 @@ def _display_name(s: State, sid: str | None) -> str:
 
 
 def _pending_line(peer: Peer) -> PendingLine:
-    return PendingLine(peer.nickname, peer.sid[:4], peer.address, PHASES.get(peer.phase, peer.phase))
+    return PendingLine(peer.nickname, peer.sid[:4], peer.address, PHASE_LABELS.get(peer.phase, peer.phase))
 
 
 def _server_line(s: State, peer: Peer, now: int) -> ServerLine:
@@ -176,7 +176,7 @@ def _server_line(s: State, peer: Peer, now: int) -> ServerLine:
         peer.sid[:4],
         peer.address,
         peer.sid == s.sid,
-        PHASES.get(peer.phase),
+        PHASE_LABELS.get(peer.phase),
         voted,
         peer.next_index if is_leader else None,
         peer.match_index if is_leader else None,

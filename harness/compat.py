@@ -10,14 +10,18 @@ literal is also accepted. Names after ``!`` have no successor. They can be impor
 that names the alternative. ``old.* new.* a b`` moves several modules, and ``old.* new a b`` merges them into one.
 
 ``Class.old=new`` keeps a renamed method or attribute. It belongs on the line of the module that now defines the class.
+
+``function(old)=new``, ``Class.method(old)=new`` and ``Class(old)=new`` keep a renamed keyword argument, and belong on
+the same line. A renamed dataclass field needs both ``Class.old=new`` and ``Class(old)=new``. Each such call goes
+through a wrapper, so do not rename released parameters or fields in the modules that ``bench/compile.py`` compiles.
 """
 
 from __future__ import annotations
 
 import sys
 from ast import literal_eval
-from collections.abc import Iterator, Sequence
-from functools import cache, partial, reduce
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache, partial, reduce, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -40,6 +44,8 @@ class Released(NamedTuple):
     """Maps an old name without a successor to the suggested alternative."""
     members: dict[str, str]
     """Maps ``Class.old`` to the current name of that method or attribute."""
+    keywords: dict[str, dict[str, str]]
+    """Maps a function, ``Class.method`` or class to the current names of its renamed keyword arguments."""
 
 
 @cache
@@ -52,21 +58,26 @@ def _parse_line(fields: list[str]) -> Iterator[tuple[str, Released]]:
     old, new, *rest = fields
     if old.endswith("*"):
         keeps_names = new.endswith("*")
-        yield from ((old[:-1] + name, Released(new[:-1] + name if keeps_names else new, {}, {}, {})) for name in rest)
+        for name in rest:
+            yield old[:-1] + name, Released(new[:-1] + name if keeps_names else new, {}, {}, {}, {})
         return
     module = new.strip("-")
     names, gone, members, instead = {}, {}, {}, ""
+    keywords: dict[str, dict[str, str]] = {}
     for word in rest:
         name, has_target, target = word.partition("=")
         if word.startswith("!"):
             instead = word[1:]
+        elif has_target and name.endswith(")"):
+            function, _, keyword = name[:-1].partition("(")
+            keywords.setdefault(function, {})[keyword] = target
         elif has_target and "." in name:
             members[name] = target
         elif has_target:
             names[name] = (module or old) + target if target.startswith(":") else target
         else:
             gone[name] = instead
-    yield old, Released(module, names, gone, members)
+    yield old, Released(module, names, gone, members, keywords)
 
 
 def released(module: str, name: str) -> object:
@@ -128,8 +139,39 @@ def _add_member_aliases(module: ModuleType) -> None:
         setattr(vars(module)[class_name], old_name, _MemberAlias(new_name))
 
 
+def _accept_old_keywords(function: Callable[..., object], new_names: Mapping[str, str]) -> Callable[..., object]:
+    """Wrap ``function`` so that it also accepts the old keywords in ``new_names``.
+
+    If a call has both keywords, the old one takes precedence. ``dataclasses.replace`` relies on this, because it adds
+    the current value of every field that the caller did not name.
+    """
+
+    @wraps(function)
+    def call(*arguments: object, **keywords: object) -> object:
+        if keywords:
+            for old_name in new_names.keys() & keywords.keys():
+                keywords[new_names[old_name]] = keywords.pop(old_name)
+        return function(*arguments, **keywords)
+
+    return call
+
+
+def _add_keyword_aliases(module: ModuleType) -> None:
+    keywords = table()[module.__name__].keywords if module.__name__ in table() else {}
+    for path, new_names in keywords.items():
+        class_name, _, name = path.rpartition(".")
+        owner = vars(module)[class_name] if class_name else module
+        if isinstance(vars(owner)[name], type):
+            owner, name = vars(owner)[name], "__init__"
+        function = vars(owner)[name]
+        if isinstance(function, classmethod | staticmethod):
+            setattr(owner, name, type(function)(_accept_old_keywords(function.__func__, new_names)))
+        else:
+            setattr(owner, name, _accept_old_keywords(function, new_names))
+
+
 def _install_getattr(module: ModuleType) -> None:
-    """Add a ``__getattr__`` to ``module`` that resolves its released names, and aliases to its classes."""
+    """Add a ``__getattr__`` to ``module`` that resolves its released names, and aliases for members and keywords."""
 
     def look_up(name: str) -> object:
         if PathFinder.find_spec(f"{module.__name__}.{name}", vars(module).get("__path__", [])) is not None:
@@ -138,6 +180,7 @@ def _install_getattr(module: ModuleType) -> None:
 
     vars(module).setdefault("__getattr__", look_up)
     _add_member_aliases(module)
+    _add_keyword_aliases(module)
     if any(old.startswith(f"{module.__name__}.") for old in table()):  # The module used to be a package.
         vars(module).setdefault("__path__", [])
 

@@ -254,7 +254,7 @@ class LabExecutor(Executor, Protocol):
     def felt(self, fault: Fault) -> int:
         """Count how often a fault with a delayed effect, such as a full disk, has affected its nodes.
 
-        See :data:`harness.cluster.faults.LATENT`.
+        See :data:`harness.cluster.faults.LATENT_FAULTS`.
         """
 
     def fired(self) -> tuple[tuple[float, Fault, bool], ...]:

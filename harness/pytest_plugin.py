@@ -46,19 +46,21 @@ SLOW_BACKENDS = ("kind",)
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class PluginOptions:
-    """Settings from the command line and the ini file. ``asked`` is True if the command line selects backends."""
+    """Settings from the command line and the ini file. ``has_explicit_backends`` is True if the command line selects
+    backends.
+    """
 
     backends: tuple[str, ...]
-    asked: bool
+    has_explicit_backends: bool
     required: tuple[str, ...]
     seed: int | None
     keep: bool
     report: Path | None
     time_scale: float | None
-    every: bool
+    runs_all_backends: bool
 
 
-OPTIONS = pytest.StashKey[PluginOptions]()
+OPTIONS_KEY = pytest.StashKey[PluginOptions]()
 DESELECTED_SUMMARY = pytest.StashKey[str]()
 RUN_LOG = pytest.StashKey[scenario_runs.RunLog]()
 RUN_LOG_ATTRIBUTE = "ovn_run_log"
@@ -110,7 +112,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for marker in MARKERS:
         config.addinivalue_line("markers", marker)
-    config.stash[OPTIONS] = options = read_options(config)
+    config.stash[OPTIONS_KEY] = options = read_options(config)
     kind_session.export_options(config)
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(BackendTally(options), "ovnswap-tally")
@@ -129,13 +131,13 @@ def read_options(config: pytest.Config) -> PluginOptions:
     report = config.getoption("ovn_report")
     return PluginOptions(
         backends=backends,
-        asked=bool(selected or require),
+        has_explicit_backends=bool(selected or require),
         required=required,
         seed=config.getoption("ovn_seed"),
         keep=config.getoption("ovn_keep"),
         report=Path(report) if report else None,
         time_scale=scale,
-        every=config.getoption("ovn_all"),
+        runs_all_backends=config.getoption("ovn_all"),
     )
 
 
@@ -155,7 +157,7 @@ def backend_names(values: Iterable[str], option: str) -> tuple[str, ...]:
 @pytest.hookimpl(tryfirst=True)
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Fail if none of the selected backends can run, because skipping every scenario would look like a success."""
-    config, options = session.config, session.config.stash[OPTIONS]
+    config, options = session.config, session.config.stash[OPTIONS_KEY]
     if "sim" in options.backends or hasattr(config, "workerinput") or config.getoption("collectonly"):
         return
     if set(options.backends) <= set(options.required):
@@ -172,7 +174,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "ovn_backend" not in metafunc.fixturenames:
         return
-    selected = metafunc.config.stash[OPTIONS].backends
+    selected = metafunc.config.stash[OPTIONS_KEY].backends
     marker, location = metafunc.definition.get_closest_marker("ovn"), f"{metafunc.definition.nodeid}: marker ovn"
     named = marker.kwargs.get("backends") if marker else None
     try:
@@ -206,7 +208,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the additional scenarios (marker ``further``) on slow backends, and count them for the summary."""
-    deselected = [] if config.stash[OPTIONS].every else [item for item in items if is_deselected(item)]
+    deselected = [] if config.stash[OPTIONS_KEY].runs_all_backends else [item for item in items if is_deselected(item)]
     if deselected:
         slow = [backend_of(item) for item in items if backend_of(item) in SLOW_BACKENDS]
         config.stash[DESELECTED_SUMMARY] = (
@@ -236,7 +238,7 @@ def uses_seed(item: pytest.Item) -> bool:
 
 def seed_of(item: pytest.Item) -> int:
     """Return ``--ovn-seed`` if it is set, or else a stable seed derived from the test ID."""
-    seed = item.config.stash[OPTIONS].seed
+    seed = item.config.stash[OPTIONS_KEY].seed
     return zlib.crc32(item.nodeid.encode()) if seed is None else seed
 
 
@@ -250,7 +252,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if reason is None:
         return
     item.user_properties.append(("ovn.unavailable", reason))
-    if backend in item.config.stash[OPTIONS].required:
+    if backend in item.config.stash[OPTIONS_KEY].required:
         pytest.fail(f"backend {backend} is required, but is unavailable: {reason}", pytrace=False)
     pytest.skip(f"backend {backend} is unavailable: {reason}")
 
@@ -311,7 +313,7 @@ def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
     """Provide ``ovn(spec, tape=None)``, which creates a cluster on the test's backend. Teardown removes the cluster."""
     marker = request.node.get_closest_marker("ovn")
     nodes = marker.kwargs.get("nodes", 3) if marker else 3
-    options = request.config.stash[OPTIONS]
+    options = request.config.stash[OPTIONS_KEY]
     if ovn_backend == "kind":
         request.getfixturevalue("ovn_kind_cluster")
     factory = kind_session.KindLab if ovn_backend == "kind" else Lab
@@ -368,7 +370,7 @@ def pytest_runtest_makereport(
 
 def replay_line(item: pytest.Item) -> str:
     """Return the shell command that reruns this test with the same settings."""
-    options = item.config.stash[OPTIONS]
+    options = item.config.stash[OPTIONS_KEY]
     arguments = ["pytest", item.nodeid]
     if uses_seed(item):
         arguments += ["--ovn-seed", str(seed_of(item))]
@@ -395,7 +397,7 @@ class BackendTally:
         self._kept: list[str] = []
         self._installation: Mapping[str, str] | None = None
         self._run_log = scenario_runs.RunLog()
-        self._shows_summary = options.asked
+        self._shows_summary = options.has_explicit_backends
         self.counts = {name: BackendCount(required=name in options.required) for name in BACKENDS}
         for name in options.backends:
             self.counts[name].asked = True

@@ -35,7 +35,7 @@ NORTHD_TIMEOUT = 900.0
 ovn-northd tries the servers in turn and pauses for up to eight real seconds, which the time scale does not shorten.
 """
 
-CAREFUL = Pace(between=15.0)
+CAREFUL_PACE = Pace(between=15.0)
 """The pace of a careful operator. After 15 s, Kubernetes has noticed that a kicked server's pod is not Ready."""
 
 MAX_RESUMES = 3
@@ -192,7 +192,7 @@ def swap_with_faults(
         for _ in range(MAX_RESUMES):
             if attempt.error is None:
                 break
-            session.ended(attempt.how, attempt.reason)
+            session.ended(attempt.outcome, attempt.reason)
             session.sleep(max(RESUME_DELAY, last_fault_at - executor.now()))
             try:
                 remaining = create_plan(executor.view())
@@ -223,7 +223,7 @@ def _observe(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptRes
         if attempt.error is not None:
             raise attempt.error
         assert attempt.result is not None
-        session.ended(attempt.how)
+        session.ended(attempt.outcome)
         if settle:
             wait_until_healthy(
                 session
@@ -305,7 +305,7 @@ def exempted_violations(outcome: Outcome) -> list[Violation]:
     return [violation for violation in outcome.monitor.violations if violation.invariant in excused_ids]
 
 
-def unexcused_violations(outcome: Outcome) -> list[Violation]:
+def non_exempt_violations(outcome: Outcome) -> list[Violation]:
     """Return the violations in the end state and during the run, apart from the :func:`exempted_violations` ones."""
     ignored = exempted_violations(outcome)
     return outcome.monitor.at_end(outcome.end) + [
@@ -324,7 +324,7 @@ def assert_end(outcome: Outcome) -> None:
     current_log().excused += [
         ExemptedViolation(_procedure_label(outcome.result.plan), *item) for item in first_messages.items()
     ]
-    violations = unexcused_violations(outcome)
+    violations = non_exempt_violations(outcome)
     assert not violations, "\n".join(str(violation) for violation in violations)
     assert len(outcome.history.acknowledged(Database.NB)) > 10, "nb acknowledged too few writes to check anything"
     assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"

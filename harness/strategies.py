@@ -86,7 +86,7 @@ def fault_plans(
 
 
 def planned_faults(
-    spec: ClusterSpec, troubles: Sequence[NamedFault] = tuple(FAULTS.values()), *, steps: int = 30
+    spec: ClusterSpec, faults: Sequence[NamedFault] = tuple(FAULTS.values()), *, steps: int = 30
 ) -> st.SearchStrategy[PlannedFault]:
     """Generate a fault at one of the first ``steps`` steps. It is not injected if the run does not reach that step."""
     nodes = spec.node_names()
@@ -97,11 +97,11 @@ def planned_faults(
         return PlannedFault(step, Position.BEFORE if position is Position.ELECTED else position, fault.name)
 
     injection_points = st.integers(1, steps), st.sampled_from(Position)
-    return st.builds(hit, *injection_points, st.sampled_from(tuple(troubles)), st.integers(0, len(nodes) - 1))
+    return st.builds(hit, *injection_points, st.sampled_from(tuple(faults)), st.integers(0, len(nodes) - 1))
 
 
 def cases(
-    troubles: Sequence[NamedFault] = tuple(FAULTS.values()),
+    faults: Sequence[NamedFault] = tuple(FAULTS.values()),
     *,
     names: Sequence[str] = ("guarded", "documented"),
     most: int = 2,
@@ -113,7 +113,7 @@ def cases(
 
     def of(spec: ClusterSpec) -> st.SearchStrategy[Case]:
         seeds = st.none() | st.integers(0, 2**32 - 1)
-        plans = st.lists(planned_faults(spec, troubles), max_size=most).map(_ordered)
+        plans = st.lists(planned_faults(spec, faults), max_size=most).map(_ordered)
         return st.builds(Case, procedures(spec, names), st.just(spec), plans, seeds)
 
     return clusters().flatmap(of)

@@ -23,12 +23,12 @@ VERSION = 1
 
 Increment it when the names, order or meaning of choices change, because saved schedules then replay differently.
 """
-LENGTH = 8000
+TYPICAL_CHOICE_COUNT = 8000
 """The approximate number of random choices in a replacement with three members.
 
 Priority-based schedules (PCT) change their priorities at points within this range.
 """
-JITTER = 0.25
+PRIORITY_JITTER = 0.25
 """The weight of uniform noise in a prioritized choice. With fixed priorities, some elections would never finish."""
 
 _NUMBER_PATTERN = r"\d{1,4000}"  # Python limits the number of digits that int() accepts.
@@ -131,7 +131,7 @@ class Tape:
         depth: int = 0,
         edits: Iterable[Edit] = (),
         turns: Iterable[Turn] = (),
-        length: int = LENGTH,
+        length: int = TYPICAL_CHOICE_COUNT,
     ) -> None:
         """Use the ``given`` choices first, then generate choices as described in :class:`ScheduleSource`.
 
@@ -245,4 +245,4 @@ class _PrioritySampler:
             self._points.pop()
             slowness = self._slowness[name] = 1.0
         self._at += 1
-        return min(int((slowness * (1 - JITTER) + self._random.random() * JITTER) * n), n - 1)
+        return min(int((slowness * (1 - PRIORITY_JITTER) + self._random.random() * PRIORITY_JITTER) * n), n - 1)

@@ -13,7 +13,7 @@ import pytest
 from harness.cluster.spec import ClusterSpec
 from harness.runner import Pace, Runner
 from harness.scenario import (
-    CAREFUL,
+    CAREFUL_PACE,
     HEALTHY_TIMEOUT,
     NORTHD_TIMEOUT,
     ROLES,
@@ -27,16 +27,16 @@ from harness.scenario import (
     labelled_nodes,
     leader,
     move_leadership_away,
+    non_exempt_violations,
     power_off,
     read_end_state,
     swap,
     target,
-    unexcused_violations,
     wait_until_healthy,
 )
 
 __all__ = [
-    "CAREFUL",
+    "CAREFUL_PACE",
     "HEALTHY_TIMEOUT",
     "NORTHD_TIMEOUT",
     "ROLES",
@@ -54,11 +54,11 @@ __all__ = [
     "leader",
     "mainly",
     "move_leadership_away",
+    "non_exempt_violations",
     "power_off",
     "read_end_state",
     "swap",
     "target",
-    "unexcused_violations",
     "wait_until_healthy",
 ]
 

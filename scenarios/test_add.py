@@ -26,7 +26,7 @@ def test_guarded_add_keeps_quorum_while_new_member_joins(ovn: support.ClusterFac
 def test_documented_add_succeeds_without_faults(ovn: support.ClusterFactory, ovn_record, members: int) -> None:
     executor = support.cluster(ovn, members, spares=1)
     new_node = executor.view().nodes[-1].name
-    outcome = support.swap(executor, documented.add(executor.view(), new_node), pace=support.CAREFUL)
+    outcome = support.swap(executor, documented.add(executor.view(), new_node), pace=support.CAREFUL_PACE)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     assert len(outcome.end.expected) == members + 1

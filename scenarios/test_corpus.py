@@ -36,8 +36,10 @@ PROOFS = [
 def assert_expected_verdict(rehearsal: corpus.ProcedureReplay, backend: str) -> None:
     summary = single_run.run(rehearsal.case, backend, tell=True)
     details = [summary.verdict.value, *summary.reasons, *(event for _, event in summary.story[-30:])]
-    assert summary.verdict.value in rehearsal.ends, details
-    assert not rehearsal.says or any(re.search(rehearsal.says, reason) for reason in summary.reasons), details
+    assert summary.verdict.value in rehearsal.expected_outcomes, details
+    assert not rehearsal.reason_pattern or any(
+        re.search(rehearsal.reason_pattern, reason) for reason in summary.reasons
+    ), details
 
 
 @pytest.mark.ovn(backends=["sim"])
@@ -58,7 +60,7 @@ def test_model_checker_gives_expected_result_for_known_failure(fields: dict) -> 
     result = explore(GATED if fields["gated"] else OVSDB, Bounds(**fields["bounds"]), properties)
     if not fields["breaks"]:
         assert not isinstance(result, Violation)
-        assert result.complete
+        assert result.is_complete
         return
     assert isinstance(result, Violation)
     assert (result.broken.value, len(result.actions)) == (fields["breaks"], fields["actions"])

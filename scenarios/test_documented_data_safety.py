@@ -57,7 +57,7 @@ def check_data_safety(
         cluster.arm(FaultPlan(tuple(events)))
 
         attempt = session.attempt(create_plan(session.view()), pace=pace)
-        note(f"{attempt.how}: {attempt.reason}")
+        note(f"{attempt.outcome}: {attempt.reason}")
         cluster.sleep(max([0.0, *(event.after for event in events)]))
         with suppress(WaitTimeout):  # A run that stopped halfway can leave the cluster unhealthy.
             scenario.wait_until_healthy(cluster)

@@ -185,7 +185,7 @@ def test_documented_removal_loses_quorum(ovn: Lab) -> None:
     old_node = scenario.target(cluster, "leads-neither")
     plan = documented.remove(cluster.view(), old_node)
 
-    outcome = scenario.swap(cluster, plan, pace=scenario.CAREFUL)
+    outcome = scenario.swap(cluster, plan, pace=scenario.CAREFUL_PACE)
 
     with pytest.raises(AssertionError):
         scenario.assert_quorum_never_lost(outcome)

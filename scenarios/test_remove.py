@@ -74,7 +74,7 @@ def test_documented_remove_from_three_members_stalls_writes(ovn: support.Cluster
     # If a node is dead, the kube-ovn-controller pod needs the spare node to run on.
     executor = support.cluster(ovn, 3, spares=1)
     node = support.target(executor, role)
-    outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL)
+    outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL_PACE)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     assert outcome.result.kicks == 2
@@ -87,7 +87,7 @@ def test_documented_remove_from_three_members_stalls_writes(ovn: support.Cluster
 def test_documented_remove_from_five_members_keeps_quorum(ovn: support.ClusterFactory, ovn_record, role: str) -> None:
     executor = support.cluster(ovn, 5, spares=1)
     node = support.target(executor, role)
-    outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL)
+    outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL_PACE)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     support.assert_quorum_never_lost(outcome)

@@ -22,7 +22,7 @@ def test_remove_then_add_gives_node_new_server_ids(
     executor = support.cluster(ovn, members)
     node = support.target(executor, role)
     before = {db: executor.status(db, node).status for db in DATABASES}
-    pace = support.CAREFUL if procedure == "documented" else support.Pace()
+    pace = support.CAREFUL_PACE if procedure == "documented" else support.Pace()
     removal = support.swap(executor, PROCEDURES[procedure].remove(executor.view(), node), pace=pace)
     support.assert_end(removal)
     addition = support.swap(executor, PROCEDURES[procedure].add(executor.view(), node), pace=pace)

@@ -18,7 +18,7 @@ def test_repair_restores_damaged_member_without_stalling_writes(
     node = executor.view().labelled()[1].name  # On kind, node names start with the cluster name.
     inject_initial_faults(executor, ClusterSpec(members=3, begin=((fault, node),)))
     plan = repair(executor.view(), node)
-    outcome = support.swap(executor, plan, pace=support.CAREFUL)
+    outcome = support.swap(executor, plan, pace=support.CAREFUL_PACE)
     ovn_record(stall=outcome.stall())
     support.assert_end(outcome)
     assert len(executor.view().labelled()) == 3

@@ -34,6 +34,6 @@ def test_guarded_replace_keeps_sb_updated_if_operator_pauses_between_kicks(ovn: 
     executor = support.cluster(ovn, 3, spares=1, versions=TODAY)
     node = support.target(executor, "leads-both")
     plan = guarded.replace(executor.view(), node, executor.view().nodes[-1].name)
-    outcome = support.swap(executor, plan, pace=support.CAREFUL)
+    outcome = support.swap(executor, plan, pace=support.CAREFUL_PACE)
     support.assert_end(outcome)
     assert outcome.stall(Database.SB) <= executor.timing.election

@@ -24,7 +24,7 @@ def variables(profile: KubeOvnProfile, election_ms: int = 5000) -> dict[str, str
         "FIX_CLUSTER": _flag(profile.fix_cluster),
         "REBUILD_CLUSTER": _flag(profile.rebuild_cluster),
         "JOINING_IS_HEALTHY": _flag(profile.joining_is_healthy),
-        "DUPLICATE_STRIKES": str(profile.duplicate_leader.strikes),
+        "DUPLICATE_STRIKES": str(profile.duplicate_leader.detections_before_restart),
         "INTEGRITY_CHECK": _flag(profile.integrity_check),
         "SETS_VERSION_COMPATIBILITY": _flag(profile.sets_version_compatibility),
         "REJECTS_UNCLUSTERED_FILE": _flag(profile.rejects_unclustered_file),

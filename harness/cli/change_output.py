@@ -60,7 +60,7 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
     Raises :class:`BadInput` if stdin is not a terminal, and :class:`Interrupted` if the name does not match.
     """
     view = executor.view()
-    for line in plan_lines(plan, plan.forecast(view), times=estimate_durations(plan, view)):
+    for line in plan_lines(plan, plan.forecast(view), durations=estimate_durations(plan, view)):
         print_message(line)
     if until:
         print_message(f"Not all of these steps will run. The run stops as soon as {until}.")
@@ -107,18 +107,18 @@ def create_reporter(plan: Plan, control: RunControl, view: ClusterView, log: Pat
     return LiveReporter(console, plan, control, estimate_durations(plan, view).seconds, completion_conditions, str(log))
 
 
-def report_outcome(context: click.Context, outcome: RunOutcome, how: RunOptions) -> None:
+def report_outcome(context: click.Context, outcome: RunOutcome, options: RunOptions) -> None:
     """Print a run's outcome and write the HTML report if requested. If the run failed, raise its error or exit."""
     text = (
         data.dump(outcome_data(outcome))
-        if how.form == "json"
+        if options.form == "json"
         else add_cluster_arguments("\n".join(outcome_lines(outcome)))
     )
     with contextlib.suppress(ReaderGone):  # A closed pipe must not hide the run's exit code.
-        write_with_fallback(text, how.path, folds=how.form != "json")
-    if how.report is not None:
+        write_with_fallback(text, options.path, folds=options.form != "json")
+    if options.report is not None:
         try:
-            write(render(outcome_page(outcome, how.command)), how.report)
+            write(render(outcome_page(outcome, options.command)), options.report)
         except BadInput as error:
             print_message(
                 f"note: {error.seen}; to create the report later: ovnswap history {word(outcome.journal)} --report "
@@ -129,7 +129,9 @@ def report_outcome(context: click.Context, outcome: RunOutcome, how: RunOptions)
     if outcome.exit_code is not ExitCode.OK:
         problems = (*outcome.failures, *(outcome.end.problems if outcome.end is not None else ()))
         summary = (
-            "there was an outage" if outcome.end is None or problems[0] in outcome.outages else "the final check failed"
+            "there was an outage"
+            if outcome.end is None or problems[0] in outcome.quorum_loss_messages
+            else "the final check failed"
         )
         print_message(f"ovnswap: failed: all steps completed, but {summary}: {problems[0]} -> ovnswap status")
         context.exit(outcome.exit_code)

@@ -11,12 +11,12 @@ from harness.cli.output import make_directory, print_message, write_atomically
 
 
 def run_controller_gate(
-    controller: Controller, names: Sequence[str], trial: campaign.CampaignSettings
+    controller: Controller, names: Sequence[str], settings: campaign.CampaignSettings
 ) -> ControllerReport:
     """Test ``controller`` with the events ``names``. Create the log directory only if a run failed."""
-    result = campaign.gate_controller(controller, names, trial, print_message)
+    result = campaign.gate_controller(controller, names, settings, print_message)
     if result.logs:
-        make_directory(trial.logs)
+        make_directory(settings.log_directory)
     for path, output in result.logs.items():
         write_atomically(path, output)
     return result

@@ -28,7 +28,7 @@ def _handle_stop_signals(received: int) -> AbstractContextManager[None]:
 
 
 def interruptible() -> AbstractContextManager[None]:
-    """Return a context manager in which the first of :data:`SIGNALS` raises KeyboardInterrupt.
+    """Return a context manager in which the first of :data:`STOP_SIGNALS` raises KeyboardInterrupt.
 
     The second signal only prints that the run is already stopping. The third raises again.
     """

@@ -52,7 +52,7 @@ from harness.report.rehearsal_text import (
 )
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean
-from harness.util.signals import Halted, breakable, stop_on_signals
+from harness.util.signals import Halted, allow_interruption, stop_on_signals
 
 CHART_BUDGET_FRACTION = 0.97
 """The fraction of the time budget after which no more charts are generated for the report."""
@@ -87,48 +87,50 @@ class RehearseOptions(OptionGroup):
         return bool(self.hits or self.calm or self.tape_text)
 
 
-def run(asked: RehearsalRequest, given: RehearseOptions) -> ExitCode:
+def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
     """Run the rehearsal, print the result, write the report and return the exit code.
 
     Invalid options raise :class:`BadInput` before the first run. If a signal or the time budget stops the rehearsal
     early, the result covers the completed runs.
     """
-    if asked.backend != "sim" and not (asked.runs or asked.budget):
+    if request.backend != "sim" and not (request.runs or request.budget):
         todo = "limit it with --runs N or --time-budget 10m, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
-    digest = rehearse.check_plan(asked)
-    make_directory(given.report)
-    watcher = _TerminalListener(asked.deadline(rehearse.RUNS_END_FRACTION))
-    cases = rehearse.prepare_cases(asked, watcher)
+    digest = rehearse.check_plan(request)
+    make_directory(options.report)
+    watcher = _TerminalListener(request.deadline(rehearse.RUNS_END_FRACTION))
+    cases = rehearse.prepare_cases(request, watcher)
     print_message(
-        f"on: {asked.where}; {describe_fault_plans(cases.total, asked.pairs, asked.schedules)} "
-        f"at {cases.places} injection "
+        f"on: {request.lab_description}; {describe_fault_plans(cases.total, request.pairs, request.schedules)} "
+        f"at {cases.injection_point_count} injection "
         "points"
     )
     # Record this first, so that the report has a timeline even if the rehearsal uses up its time budget.
-    baseline = single_run.run_recorded(asked.case)[1] if given.report is not None else None
+    baseline = single_run.run_recorded(request.case)[1] if options.report is not None else None
     with stop_on_signals() as stop:
-        with dask_cluster.connect_workers(given.dask) if given.dask else nullcontext() as pool:
-            for line in estimate_lines(replace(asked, pool=pool), cases):
+        with dask_cluster.connect_workers(options.dask) if options.dask else nullcontext() as pool:
+            for line in estimate_lines(replace(request, pool=pool), cases):
                 print_message(line)
-            rehearsal = rehearse.run_rehearsal(replace(asked, pool=pool), digest, cases, stop, watcher)
-        stop.set_deadline(asked.deadline(CHART_BUDGET_FRACTION))
-        if given.form == "json":
-            write_with_fallback(data.dump(rehearsal_data(rehearsal)), given.path)
+            rehearsal = rehearse.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
+        stop.set_deadline(request.deadline(CHART_BUDGET_FRACTION))
+        if options.form == "json":
+            write_with_fallback(data.dump(rehearsal_data(rehearsal)), options.path)
         else:
-            write_with_fallback("\n".join(rehearsal_lines(rehearsal, details=given.details)), given.path, folds=True)
+            write_with_fallback(
+                "\n".join(rehearsal_lines(rehearsal, details=options.details)), options.path, folds=True
+            )
         coverage = receipt.coverage_extent(len(rehearsal.tally.tried), rehearsal.cells, rehearsal.stopped)
         code = (
             ExitCode.INTERRUPTED
             if stop.signal_received
-            else apply_min_coverage(EXIT_CODES[rehearsal.verdict], coverage, given.at_least)
+            else apply_min_coverage(EXIT_CODES[rehearsal.verdict], coverage, options.at_least)
         )
         if code is ExitCode.OK and coverage == receipt.LESS:
             print_message(
                 "note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7"
             )
         try:
-            _write_reports(rehearsal, given.report, baseline)
+            _write_reports(rehearsal, options.report, baseline)
         except BadInput as error:
             if code is ExitCode.OK:  # Fail, so that a script that needs the receipt does not continue.
                 raise
@@ -148,9 +150,9 @@ class LiveEvents(RunRecorder):
         self._show = show
         self.stays = stays
 
-    def record_event(self, at: float, kind: MarkKind, words: str) -> None:
-        super().record_event(at, kind, words)
-        self._show(f"{at:7.1f} s  {clean(words)}")
+    def record_event(self, at: float, kind: MarkKind, description: str) -> None:
+        super().record_event(at, kind, description)
+        self._show(f"{at:7.1f} s  {clean(description)}")
 
 
 @contextmanager
@@ -179,14 +181,14 @@ class _TerminalListener(ProgressListener):
     def __init__(self, ends: float | None) -> None:
         self._deadline = ends
 
-    def say(self, words: str) -> None:
-        print_message(words)
+    def say(self, description: str) -> None:
+        print_message(description)
 
     @contextmanager
-    def track_runs(self, runs: int, cells: int) -> Iterator[ProgressCallback]:
+    def track_runs(self, runs: int, fault_step_combinations: int) -> Iterator[ProgressCallback]:
         console = progress_console()
         last_report, time_left = time.monotonic(), TimeLeft(runs, self._deadline)
-        with RehearsalLive(console if can_redraw(console) else None, runs, cells) as live:
+        with RehearsalLive(console if can_redraw(console) else None, runs, fault_step_combinations) as live:
 
             def show(tally: RehearsalTally, seconds: float) -> None:
                 nonlocal last_report
@@ -194,15 +196,15 @@ class _TerminalListener(ProgressListener):
                 live.show(tally, seconds, time_left.text)
                 if not live.is_enabled and time.monotonic() - last_report >= PROGRESS_INTERVAL:
                     last_report = time.monotonic()
-                    print_message(progress_line(tally, runs, cells, seconds, time_left.text))
+                    print_message(progress_line(tally, runs, fault_step_combinations, seconds, time_left.text))
 
             yield show
 
 
-def check_nodes(saved: Plan, case: Case) -> None:
+def check_nodes(saved_plan: Plan, case: Case) -> None:
     """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab of ``case``."""
     with closing(open_lab(case)) as lab:
-        check_targets(saved, lab.view())
+        check_targets(saved_plan, lab.view())
 
 
 # -- Report files --
@@ -221,15 +223,15 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Recor
         backend=rehearsal.backend,
         schedules=rehearsal.schedules,
         pairs=rehearsal.pairs,
-        again=rehearsal.again,
+        determinism=rehearsal.again,
     )
     from harness.report.page import render  # Imported lazily because it is slow to load.
     from harness.report.rehearsal_page import rehearsal_page
 
     recordings: list[Recording] = []  # Rerun each failure to record its timeline, while time remains.
-    with suppress(Halted), breakable():
+    with suppress(Halted), allow_interruption():
         for failing in rehearsal.tally.failures[:MAX_TRACED_FAILURES] if rehearsal.backend == "sim" else ():
-            recordings.append(single_run.run_recorded(failing.shortest.case)[1])
+            recordings.append(single_run.run_recorded(failing.shortest_run.case)[1])
     with closing(open_lab(rehearsal.case)) as lab:
         steps = build_plan(rehearsal.case.wanted, lab.view(), lab.files).steps
     try:

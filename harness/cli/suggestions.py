@@ -24,19 +24,19 @@ ARGUMENTS_KEY = "harness.typed"
 class ClusterArguments:
     """The arguments that select a cluster, for each kind of command.
 
-    ``looks`` is for commands that read or plan, ``apply`` is for ``apply``, and ``runs`` is for commands that manage
-    runs on a real cluster.
+    ``for_read_commands`` is for commands that read or plan, ``for_apply`` is for ``for_apply``, and
+    ``for_run_commands`` is for commands that manage runs on a real cluster.
     """
 
-    looks: Sequence[str] = ()
-    apply: Sequence[str] = ()
-    runs: Sequence[str] = ()
+    for_read_commands: Sequence[str] = ()
+    for_apply: Sequence[str] = ()
+    for_run_commands: Sequence[str] = ()
 
     def arguments_for(self, command: str) -> Sequence[str]:
         """Return the arguments that select this cluster for the subcommand ``command``."""
         if command in ("resume", "abort", "verify", "lock show"):
-            return self.runs
-        return self.apply if command == "apply" else self.looks
+            return self.for_run_commands
+        return self.for_apply if command == "apply" else self.for_read_commands
 
 
 def real_cluster_arguments(options: ClusterOptions) -> ClusterArguments:

@@ -24,8 +24,8 @@ from harness.cluster import Database
 from harness.errors import BadInput
 from harness.util.quoting import word
 
-_HEAD = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d{1,19}) ([0-9a-f]{40})\n")
-_CLUSTERED = b"OVSDB CLUSTER"
+_RECORD_HEADER_PATTERN = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d{1,19}) ([0-9a-f]{40})\n")
+_CLUSTERED_MAGIC = b"OVSDB CLUSTER"
 
 CONVERT_TIMEOUT = 600.0
 """Seconds allowed for converting a clustered file."""
@@ -39,7 +39,7 @@ def find_damage(path: Path, database: Database) -> str:
         return error.strerror or str(error)
     at, records = 0, 0
     while at < len(content):
-        head = _HEAD.match(content, at)
+        head = _RECORD_HEADER_PATTERN.match(content, at)
         data = content[head.end() : head.end() + int(head[1])] if head is not None else b""
         if head is None or hashlib.sha1(data).hexdigest().encode() != head[2]:
             return f"record {records + 1}, at byte {at}, is damaged"
@@ -73,13 +73,15 @@ def _read_record_name(data: bytes) -> _Name | None:
 def is_clustered(path: Path) -> bool:
     """Check whether ``path`` is the file of a Raft member instead of a standalone database."""
     with path.open("rb") as file:
-        return file.read(len(_CLUSTERED)) == _CLUSTERED
+        return file.read(len(_CLUSTERED_MAGIC)) == _CLUSTERED_MAGIC
 
 
 def without_partial_record(content: bytes) -> bytes:
     """Drop the last record if it is incomplete, as it is in a file that was copied during a write."""
     end = 0
-    while (head := _HEAD.match(content, end)) is not None and head.end() + int(head[1]) <= len(content):
+    while (head := _RECORD_HEADER_PATTERN.match(content, end)) is not None and head.end() + int(head[1]) <= len(
+        content
+    ):
         end = head.end() + int(head[1])
     # Each record has two lines, so a longer remainder is damage, which must be reported.
     return content[:end] if content.count(b"\n", end) < 2 else content
@@ -108,7 +110,9 @@ def count_rows(path: Path) -> int | None:
         if is_clustered(path):
             return None
         with path.open("rb") as file:
-            for record in islice((json.loads(line) for line in file if not _HEAD.match(line)), 1, None):
+            for record in islice(
+                (json.loads(line) for line in file if not _RECORD_HEADER_PATTERN.match(line)), 1, None
+            ):
                 tables = (pair for pair in record.items() if not pair[0].startswith("_"))
                 row_exists |= {(name, key): row is not None for name, table in tables for key, row in table.items()}
     except (OSError, ValueError, AttributeError, RecursionError):
@@ -136,13 +140,13 @@ def restore_command(path: str, database: Database, directory: str) -> str:
 
 # -- inspection with ovsdb-tool ----------------------------------------------------------------------------------------
 
-TABLES = {
+SUMMARIZED_TABLES = {
     Database.NB: ("Logical_Switch", "Logical_Switch_Port", "Logical_Router", "ACL", "Address_Set", "Load_Balancer"),
     Database.SB: ("Chassis", "Datapath_Binding", "Port_Binding", "Address_Set", "MAC_Binding"),
 }
 """The tables whose row counts appear in a backup's summary."""
 
-IDENTITY = "mac_prefix"
+INSTALLATION_ID_OPTION = "mac_prefix"
 """An option that ovn-northd generates randomly once per installation and stores in nb and sb (ovn-nb(5), NB_Global)."""
 
 DECOMPRESS_COMMANDS = {b"\x1f\x8b": "gunzip -k", b"\xfd7zXZ": "unxz -k", b"\x28\xb5\x2f\xfd": "unzstd"}
@@ -158,23 +162,23 @@ TOOL_TIMEOUT = 60.0
 class BackupFile:
     """The summary of a backup.
 
-    ``rows`` has the row count of each table. ``identity`` identifies the installation, and is "" if unknown.
-    ``written`` is the modification time. ``schema`` is the schema version, which changes between OVN releases.
-    ``columns`` maps each ``TABLE.COLUMN`` to its type.
+    ``row_counts`` has the row count of each table. ``installation_id`` identifies the installation, and is "" if
+    unknown. ``modified_at`` is the modification time. ``schema_version`` is the schema version, which changes between
+    OVN releases. ``columns`` maps each ``TABLE.COLUMN`` to its type.
     """
 
     path: Path
     database: Database
-    rows: dict[str, int]
-    identity: str
-    written: datetime
+    row_counts: dict[str, int]
+    installation_id: str
+    modified_at: datetime
     digest: str
-    schema: str = ""
+    schema_version: str = ""
     columns: Mapping[str, str] = field(default_factory=dict)
 
     def format_row_counts(self) -> str:
         """Format the row counts as one line."""
-        return ", ".join(f"{count} {table}" for table, count in self.rows.items())
+        return ", ".join(f"{count} {table}" for table, count in self.row_counts.items())
 
 
 def read_backup(path: Path) -> BackupFile:
@@ -197,7 +201,7 @@ def read_backup(path: Path) -> BackupFile:
         raise BadInput(f"{path}: {error.strerror or error}", todo="pass the path of a backup file") from None
     if unpack := next((tool for magic, tool in DECOMPRESS_COMMANDS.items() if beginning.startswith(magic)), ""):
         raise BadInput(f"{path} is compressed", todo=f"{unpack} {word(str(path))}, then pass the decompressed file")
-    if beginning.startswith(_CLUSTERED):
+    if beginning.startswith(_CLUSTERED_MAGIC):
         todo = f"ovsdb-tool cluster-to-standalone NEW_FILE {word(str(path))}, then pass NEW_FILE"
         raise BadInput(f"{path} is a clustered database file, not a standalone backup", todo=todo)
     name = _run_ovsdb_tool(path, "db-name", str(path)).strip()
@@ -216,16 +220,18 @@ def read_backup(path: Path) -> BackupFile:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     # The schema of a simulated lab has few tables. A real cluster rejects it when the schemas are compared.
     table = "NB_Global" if database is Database.NB else "SB_Global"
-    selected = {name: "_uuid" for name in TABLES[database] if name in tables}
+    selected = {name: "_uuid" for name in SUMMARIZED_TABLES[database] if name in tables}
     selected |= {table: "options"} if table in tables else {}
     queries = [{"op": "select", "table": name, "where": [], "columns": [column]} for name, column in selected.items()]
     answers = json.loads(_run_ovsdb_tool(path, "query", str(path), json.dumps([database.schema, *queries])))
     table_rows = {name: answer.get("rows", []) for name, answer in zip(selected, answers, strict=False)}
     if table in tables and not table_rows.get(table):
         raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="use another backup")
-    rows = {name: len(table_rows[name]) for name in TABLES[database] if name in table_rows}
+    rows = {name: len(table_rows[name]) for name in SUMMARIZED_TABLES[database] if name in table_rows}
     version = _run_ovsdb_tool(path, "db-version", str(path)).strip()
-    identity = str(dict(table_rows[table][0]["options"][1]).get(IDENTITY, "")) if table in table_rows else ""
+    identity = (
+        str(dict(table_rows[table][0]["options"][1]).get(INSTALLATION_ID_OPTION, "")) if table in table_rows else ""
+    )
     columns = {
         f"{table_name}.{column}": json.dumps(described, sort_keys=True)
         for table_name, known in tables.items()

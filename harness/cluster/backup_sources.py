@@ -57,7 +57,7 @@ def _find_split(view: ClusterView, database: Database, leader: MemberStatus) -> 
     for node, status in view.statuses(database):
         if health.is_foreign(view, database, status):
             return f"the server on {node} has cluster ID {status.cluster_id}, but the leader has {leader.cluster_id}"
-    if rivals := health.rivals(view, database):
+    if rivals := health.rival_leaders(view, database):
         return f"the server on {rivals[0][0]} is a second leader in term {leader.term}"
     # A node that bootstraps a new cluster while the others are down has quorum on its own.
     if 2 * len(leader.servers) <= len(view.node_ips):

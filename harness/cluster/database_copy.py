@@ -60,8 +60,8 @@ def candidate_nodes(view: ClusterView) -> tuple[Node, ...]:
     return tuple(node for node in view.nodes if node.address in hosts or node.name in named)
 
 
-def inspect_nodes(view: ClusterView, look: FileInspector, *further: str) -> dict[str, NodeFiles]:
-    """Return the database files of every node that may have some, by node name. ``look`` inspects one node.
+def inspect_nodes(view: ClusterView, inspect_files: FileInspector, *further: str) -> dict[str, NodeFiles]:
+    """Return the database files of every node that may have some, by node name. ``inspect_files`` inspects one node.
 
     The search starts with :func:`candidate_nodes` and the additional node names in ``further``. It then follows the
     members that each file lists, because an interrupted recovery may have removed a node's label and its NODE_IPS
@@ -74,7 +74,7 @@ def inspect_nodes(view: ClusterView, look: FileInspector, *further: str) -> dict
     inspected: dict[str, NodeFiles | None] = {}
     for name in waiting:  # The loop appends to this list.
         if name not in inspected:
-            files = inspected[name] = look(name)
+            files = inspected[name] = inspect_files(name)
             hosts = dict.fromkeys(host for copy in (files.copies if files else ()) for _, host in copy.members)
             waiting += [node.name for host in hosts if (node := view.node_at(host)) is not None]
     return {name: files for name, files in inspected.items() if files is not None}
@@ -230,13 +230,13 @@ def was_replaced(copy: DatabaseCopy, copies: Iterable[DatabaseCopy]) -> bool:
 
 
 def reason_to_keep_files(
-    view: ClusterView, look: FileInspector, node: str, databases: Iterable[Database] = DATABASES
+    view: ClusterView, inspect_files: FileInspector, node: str, databases: Iterable[Database] = DATABASES
 ) -> str:
     """Explain why the files of ``databases`` on ``node`` must not be moved, or return "" if they may be.
 
     They must stay if they may have rows that the running database lacks (:func:`copies_ahead`).
     """
-    copies = all_copies(view, inspect_nodes(view, look, node))
+    copies = all_copies(view, inspect_nodes(view, inspect_files, node))
     at_risk = [copy for database in databases for copy in copies_ahead(view, database, copies) if copy.node == node]
     names = " and ".join(str(copy.database) for copy in at_risk)
     return (

@@ -62,63 +62,69 @@ class FaultKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FaultProperties:
-    """The backend-independent properties of a fault kind. See :data:`PROPERTIES`."""
+    """The backend-independent properties of a fault kind. See :data:`FAULT_PROPERTIES`."""
 
     ended_by: FaultKind | None = None
     """The kind that clears this fault, or None if it is instantaneous. HEAL affects all nodes, others only theirs."""
-    network: bool = False
+    needs_network: bool = False
     """Whether it needs a network between the nodes in which packets can be dropped."""
-    cuts: tuple[Database, ...] = ()
+    partitioned_databases: tuple[Database, ...] = ()
     """The databases whose Raft connections lose packets."""
-    latent: bool = False
+    is_latent: bool = False
     """Whether the fault only affects later events. ``LabExecutor.felt`` counts these effects."""
-    forgets: bool = False
+    loses_acknowledged_data: bool = False
     """Whether a server may lose data that it has acknowledged."""
 
 
-PROPERTIES: Mapping[FaultKind, FaultProperties] = {
+FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
     FaultKind.CRASH: FaultProperties(),
     FaultKind.STOP: FaultProperties(),
     FaultKind.PAUSE: FaultProperties(ended_by=FaultKind.RESUME),
     FaultKind.RESUME: FaultProperties(),
     FaultKind.NODE_DOWN: FaultProperties(ended_by=FaultKind.NODE_UP),
     FaultKind.NODE_UP: FaultProperties(),
-    FaultKind.SLOW_START: FaultProperties(ended_by=FaultKind.MEND, latent=True),
-    FaultKind.SAYS_READY: FaultProperties(ended_by=FaultKind.MEND, latent=True),
-    FaultKind.SAYS_UNREADY: FaultProperties(ended_by=FaultKind.MEND, latent=True),
-    FaultKind.WIPE: FaultProperties(forgets=True),
-    FaultKind.NB_DAMAGED: FaultProperties(forgets=True),
-    FaultKind.SB_DAMAGED: FaultProperties(forgets=True),
+    FaultKind.SLOW_START: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.SAYS_READY: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.SAYS_UNREADY: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.WIPE: FaultProperties(loses_acknowledged_data=True),
+    FaultKind.NB_DAMAGED: FaultProperties(loses_acknowledged_data=True),
+    FaultKind.SB_DAMAGED: FaultProperties(loses_acknowledged_data=True),
     FaultKind.KEEP_COPY: FaultProperties(),
-    FaultKind.STALE_DISK: FaultProperties(forgets=True),
-    FaultKind.FORGET: FaultProperties(ended_by=FaultKind.MEND, latent=True, forgets=True),
-    FaultKind.DISK_FULL: FaultProperties(ended_by=FaultKind.MEND, latent=True, forgets=True),
-    FaultKind.SLOW_DISK: FaultProperties(ended_by=FaultKind.MEND, latent=True),
+    FaultKind.STALE_DISK: FaultProperties(loses_acknowledged_data=True),
+    FaultKind.FORGET: FaultProperties(ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True),
+    FaultKind.DISK_FULL: FaultProperties(ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True),
+    FaultKind.SLOW_DISK: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
     FaultKind.MEND: FaultProperties(),
-    FaultKind.PARTITION: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=DATABASES),
-    FaultKind.ONE_WAY: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=DATABASES),
-    FaultKind.NB_CUT: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=(Database.NB,)),
-    FaultKind.SB_CUT: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=(Database.SB,)),
-    FaultKind.BRIDGE: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=DATABASES),
-    FaultKind.DELAY: FaultProperties(ended_by=FaultKind.HEAL, network=True, latent=True),
-    FaultKind.LOSS: FaultProperties(ended_by=FaultKind.HEAL, network=True, cuts=DATABASES, latent=True),
-    FaultKind.REORDER: FaultProperties(ended_by=FaultKind.HEAL, network=True, latent=True),
-    FaultKind.HEAL: FaultProperties(network=True),
+    FaultKind.PARTITION: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
+    FaultKind.ONE_WAY: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
+    FaultKind.NB_CUT: FaultProperties(
+        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.NB,)
+    ),
+    FaultKind.SB_CUT: FaultProperties(
+        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.SB,)
+    ),
+    FaultKind.BRIDGE: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
+    FaultKind.DELAY: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, is_latent=True),
+    FaultKind.LOSS: FaultProperties(
+        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES, is_latent=True
+    ),
+    FaultKind.REORDER: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, is_latent=True),
+    FaultKind.HEAL: FaultProperties(needs_network=True),
 }
 """The properties of every fault kind. :func:`kinds_with` derives sets of kinds from this table."""
 
 
-def kinds_with(having: Callable[[FaultProperties], object]) -> frozenset[FaultKind]:
-    """Return the kinds whose properties satisfy the predicate ``having``."""
-    return frozenset(kind for kind, properties in PROPERTIES.items() if having(properties))
+def kinds_with(predicate: Callable[[FaultProperties], object]) -> frozenset[FaultKind]:
+    """Return the kinds whose properties satisfy the predicate ``predicate``."""
+    return frozenset(kind for kind, properties in FAULT_PROPERTIES.items() if predicate(properties))
 
 
 EVERY_FAULT = frozenset(FaultKind)
-NETWORK = kinds_with(lambda properties: properties.network)
-LATENT = kinds_with(lambda properties: properties.latent)
-LASTING = kinds_with(lambda properties: properties.ended_by)
-ENDS = tuple(
-    dict.fromkeys(properties.ended_by for properties in PROPERTIES.values() if properties.ended_by is not None)
+NETWORK_FAULTS = kinds_with(lambda properties: properties.needs_network)
+LATENT_FAULTS = kinds_with(lambda properties: properties.is_latent)
+LASTING_FAULTS = kinds_with(lambda properties: properties.ended_by)
+CLEARING_FAULTS = tuple(
+    dict.fromkeys(properties.ended_by for properties in FAULT_PROPERTIES.values() if properties.ended_by is not None)
 )
 """The kinds that clear other faults, in the order to apply them. NODE_UP precedes MEND, because a start needs power."""
 

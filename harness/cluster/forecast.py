@@ -46,7 +46,7 @@ class Forecast:
     def standing(self, database: Database) -> Standing:
         return self.nb if database is Database.NB else self.sb
 
-    def removed(self, database: Database, host: str) -> Forecast:
+    def with_member_removed(self, database: Database, host: str) -> Forecast:
         """Return the state after all servers at ``host`` are removed from the configuration."""
         old = self.standing(database)
         return self.with_standing(database, replace(old, members=tuple(h for h in old.members if h != host)))
@@ -55,12 +55,12 @@ class Forecast:
         """Return the state after a stale member at ``host`` is removed. A live server beside it remains a member."""
         old = self.standing(database)
         if old.members.count(host) < 2 or host not in old.live:
-            return self.removed(database, host)
+            return self.with_member_removed(database, host)
         members = list(old.members)
         members.remove(host)
         return self.with_standing(database, replace(old, members=tuple(members)))
 
-    def added(self, host: str) -> Forecast:
+    def with_member_added(self, host: str) -> Forecast:
         """Return the state after a live server at ``host`` joins both databases."""
         nb, sb = (
             Standing(old.members if host in old.members else (*old.members, host), old.live | {host})
@@ -68,7 +68,7 @@ class Forecast:
         )
         return Forecast(nb, sb)
 
-    def down(self, host: str) -> Forecast:
+    def with_host_down(self, host: str) -> Forecast:
         """Return the state in which the servers at ``host`` are down."""
         nb, sb = (replace(old, live=old.live - {host}) for old in (self.nb, self.sb))
         return Forecast(nb, sb)
@@ -76,14 +76,18 @@ class Forecast:
     def worst_restart(self, hosts: tuple[str, ...] | None = None) -> Forecast:
         """Return the worst state that restarting one of ``hosts`` can cause. The default is all members."""
         candidates = hosts if hosts is not None else tuple(sorted({*self.nb.members, *self.sb.members}))
-        return min((self.down(host) for host in candidates), key=lambda f: (f.worst, f.total), default=self)
+        return min(
+            (self.with_host_down(host) for host in candidates),
+            key=lambda f: (f.worst_margin, f.total_margin),
+            default=self,
+        )
 
     @property
-    def worst(self) -> int:
+    def worst_margin(self) -> int:
         return min(self.nb.margin, self.sb.margin)
 
     @property
-    def total(self) -> int:
+    def total_margin(self) -> int:
         return self.nb.margin + self.sb.margin
 
     def with_standing(self, database: Database, standing: Standing) -> Forecast:

@@ -37,7 +37,7 @@ _SUSPEND_ADVICE = {
 }
 
 
-def manager(metadata: Mapping[str, Any]) -> str:
+def find_managing_tool(metadata: Mapping[str, Any]) -> str:
     """Return the tool that manages an object, or "" if the metadata does not identify one."""
     labels: Mapping[str, str] = metadata.get("labels") or {}
     marks = (*labels, *(metadata.get("annotations") or {}))
@@ -63,11 +63,12 @@ def describe_external_change(workload: Workload | None) -> str:
 def conflict_remediation(metadata: Mapping[str, Any]) -> str:
     """Return the suggested fix for an object that was modified during a run."""
     return (
-        f"{_SUSPEND_ADVICE.get(manager(metadata), 'find out which user or tool changed it')}, then rerun this command"
+        f"{_SUSPEND_ADVICE.get(find_managing_tool(metadata), 'find out which user or tool changed it')}, "
+        "then rerun this command"
     )
 
 
-def advice(workload: Workload, addresses: str) -> str:
+def revert_prevention_advice(workload: Workload, addresses: str) -> str:
     """Explain how to keep the managing tool from reverting a change to ``addresses``. Return "" for no known tool.
 
     Every rendering of the chart regenerates NODE_IPS, OVN_DB_IPS and the replica count (``kubeovn.ovnCentralNodeIPs``,

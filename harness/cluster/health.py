@@ -114,7 +114,7 @@ def is_down(view: ClusterView, host: str) -> bool:
     return not any(host in running_hosts(view, db) for db in DATABASES) or (node is not None and not node.ready)
 
 
-def rivals(view: ClusterView, database: Database) -> list[tuple[str, MemberStatus]]:
+def rival_leaders(view: ClusterView, database: Database) -> list[tuple[str, MemberStatus]]:
     """Return the other servers that were elected leader in the leader's term.
 
     Neither leader steps down, and followers report the one that they last heard from (``raft_update_leader`` in
@@ -132,7 +132,7 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
     """Return the reasons why the leader cannot take a membership change now. Skip rivals on the hosts ``ignore``."""
     leaders = [pair for pair in view.leaders(database) if not is_foreign(view, database, pair[1])]
     if len(leaders) > 1:
-        departing = [pair for pair in rivals(view, database) if host_of(pair[1].address) in ignore]
+        departing = [pair for pair in rival_leaders(view, database) if host_of(pair[1].address) in ignore]
         leaders = [pair for pair in leaders if pair not in departing]
     if not leaders:
         return [tag(f"{database} has no leader", NoLeader(database))]
@@ -212,7 +212,7 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
     if status.cluster_id != leader.cluster_id:
         return [f"{database} server {entry.sid4} at {host} belongs to another cluster ({status.cluster_id})"]
     follows_other = not status.is_leader and status.leader != leader.nickname
-    if follows_other and all(status.leader != rival.nickname for _, rival in rivals(view, database)):
+    if follows_other and all(status.leader != rival.nickname for _, rival in rival_leaders(view, database)):
         return [f"{database} server {entry.sid4} at {host} does not follow the leader {leader.nickname}"]
     if {s.sid4 for s in status.servers} != {s.sid4 for s in leader.servers}:
         return [f"{database} server {entry.sid4} at {host} has not received the leader's configuration yet"]

@@ -13,7 +13,7 @@ from typing import Any
 
 from harness.cluster import CENTRAL, placement
 from harness.cluster.addresses import is_ip, split_list
-from harness.cluster.kube_objects import container_named, environment
+from harness.cluster.kube_objects import container_environment, container_named
 from harness.errors import Refused
 
 CONTAINER_DIRECTORY = "/etc/ovn"
@@ -42,7 +42,7 @@ class Installation:
     uid: str
 
 
-def describe(item: Object, nodes: list[Object], uid: str) -> Installation:
+def parse_installation(item: Object, nodes: list[Object], uid: str) -> Installation:
     """Describe the installation from its Deployment. Raise :class:`Refused` if its mode is unsupported."""
     if item.get("kind") == "StatefulSet":
         raise hosted_control_plane_error(item["metadata"].get("namespace", ""))
@@ -73,7 +73,7 @@ def hosted_control_plane_error(namespace: str) -> Refused:
 
 def _check_mode(item: Object, container: Object) -> None:
     """Raise :class:`Refused` if the Deployment is not a Raft cluster with a fixed list of node addresses."""
-    env = environment({"containers": [container]}, container["name"])
+    env = container_environment({"containers": [container]}, container["name"])
     refers = [e["name"] for e in container.get("env") or [] if "valueFrom" in e]
     template = item["spec"]["template"]["spec"]
     listed = split_list(env.get("NODE_IPS", ""))

@@ -15,7 +15,7 @@ from harness.cluster.rollout_order import BRAKE
 Object = Mapping[str, Any]
 
 
-def node(item: Object, listed: tuple[str, ...]) -> Node:
+def parse_node(item: Object, listed: tuple[str, ...]) -> Node:
     """Convert a Node. If it has several internal addresses, ``listed`` (NODE_IPS) selects the one that Raft uses."""
     meta, status = item["metadata"], item.get("status", {})
     internal = [a["address"] for a in status.get("addresses") or [] if a.get("type") == "InternalIP"]
@@ -27,7 +27,7 @@ def node(item: Object, listed: tuple[str, ...]) -> Node:
         name=meta["name"],
         address=next(iter(known or family or internal), ""),
         labels=dict(meta.get("labels") or {}),
-        ready=(condition(item, "Ready") or {}).get("status") == "True",
+        ready=(find_condition(item, "Ready") or {}).get("status") == "True",
         unschedulable=bool(item.get("spec", {}).get("unschedulable", False)),
         taints=tuple((t["key"], t.get("value", ""), t["effect"]) for t in item.get("spec", {}).get("taints") or []),
     )
@@ -41,14 +41,14 @@ def canonical_address(address: str) -> str:
         return address
 
 
-def pod(item: Object, container: str, origin: float) -> Pod:
+def parse_pod(item: Object, container: str, origin: float) -> Pod:
     """Convert a Pod. Times are relative to ``origin``, the zero point of the executor's clock.
 
     The environment comes from ``container``, or from the first container if none has that name.
     """
     meta, spec, status = item["metadata"], item["spec"], item.get("status", {})
     labels = dict(meta.get("labels") or {})
-    ready = condition(item, "Ready") or {}
+    ready = find_condition(item, "Ready") or {}
     since = parse_timestamp(ready.get("lastTransitionTime")) if ready.get("status") == "True" else None
     created = parse_timestamp(meta.get("creationTimestamp"))
     return Pod(
@@ -64,13 +64,13 @@ def pod(item: Object, container: str, origin: float) -> Pod:
         template=labels.get("pod-template-hash") or labels.get("controller-revision-hash", ""),
         labels=labels,
         annotations=dict(meta.get("annotations") or {}),
-        env=environment(spec, container),
-        reason=reason(item),
+        env=container_environment(spec, container),
+        reason=pod_status_reason(item),
         created=created - origin if created is not None else None,
     )
 
 
-def reason(item: Object) -> str:
+def pod_status_reason(item: Object) -> str:
     """Return the STATUS that ``kubectl get pod`` shows (printPod() in kubectl), or "" if running or terminating."""
     status = item.get("status", {})
     if item["metadata"].get("deletionTimestamp"):
@@ -90,7 +90,7 @@ def is_container_running(item: Object, container: str) -> bool:
     return any("running" in (c.get("state") or {}) for c in states)
 
 
-def workload(kind: str, item: Object, container: str) -> Workload:
+def parse_workload(kind: str, item: Object, container: str) -> Workload:
     """Convert a Deployment or a DaemonSet."""
     spec, status = item["spec"], item.get("status", {})
     daemon = kind == "DaemonSet"
@@ -111,7 +111,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         name=item["metadata"]["name"],
         app=(spec["template"]["metadata"].get("labels") or {}).get("app", ""),
         replicas=replicas,
-        env=environment(spec["template"]["spec"], container),
+        env=container_environment(spec["template"]["spec"], container),
         updated=updated,
         ready=ready,
         available=available,
@@ -121,7 +121,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
-        managed_by=managers.manager(item["metadata"]),
+        managed_by=managers.find_managing_tool(item["metadata"]),
         sets_version_compatibility=sets_version_compatibility(container_named(spec["template"]["spec"], container)),
         placing={key: spec["template"]["spec"][key] for key in _PLACEMENT_FIELDS if key in spec["template"]["spec"]},
         saved=saved_fields.read(item["metadata"]),
@@ -138,7 +138,7 @@ def container_named(pod_spec: Object, name: str) -> Object:
     return next((c for c in containers if c["name"] == name), containers[0])
 
 
-def environment(pod_spec: Object, container: str) -> dict[str, str]:
+def container_environment(pod_spec: Object, container: str) -> dict[str, str]:
     """Return the container's environment variables, except those that use ``valueFrom``."""
     variables = container_named(pod_spec, container).get("env") or []
     return {item["name"]: item.get("value", "") for item in variables if "valueFrom" not in item}
@@ -157,14 +157,14 @@ def sets_version_compatibility(container: Object) -> bool | None:
     return False if "POD_IP" in variables and not container.get("envFrom") else None
 
 
-def container_with(pod_spec: Object, variable: str) -> str:
+def container_with_variable(pod_spec: Object, variable: str) -> str:
     """Return the name of the container that defines ``variable``, or of the first container if none does."""
     containers: list[Object] = pod_spec["containers"]
     having = (c["name"] for c in containers if any(e["name"] == variable for e in c.get("env") or []))
     return str(next(having, containers[0]["name"]))
 
 
-def condition(item: Object, kind: str) -> Object | None:
+def find_condition(item: Object, kind: str) -> Object | None:
     """Return the status condition of type ``kind``, or None."""
     return next((c for c in item.get("status", {}).get("conditions") or [] if c.get("type") == kind), None)
 
@@ -192,7 +192,7 @@ def rollout_status(kind: str, item: Object) -> RolloutStatus:
         return _daemonset_status(name, spec, status, is_observed)
     if not is_observed:
         return RolloutStatus(False, "Waiting for deployment spec update to be observed...")
-    progressing = condition(item, "Progressing")
+    progressing = find_condition(item, "Progressing")
     if progressing is not None and progressing.get("reason") == "ProgressDeadlineExceeded":
         raise ValueError(f'deployment "{name}" exceeded its progress deadline')
     desired, updated = spec.get("replicas", 1), status.get("updatedReplicas", 0)
@@ -229,27 +229,31 @@ def _daemonset_status(name: str, spec: Object, status: Object, is_observed: bool
     return RolloutStatus(True, f'daemon set "{name}" successfully rolled out')
 
 
-def differing_fields(wanted: Any, found: Any, where: str = "") -> list[str]:
-    """Return the paths of the fields in ``wanted`` that are missing or different in ``found``.
+def differing_fields(expected: Any, actual: Any, field_path: str = "") -> list[str]:
+    """Return the paths of the fields in ``expected`` that are missing or different in ``actual``.
 
     Additional fields are ignored, because the API server and admission controllers add to a pod's spec.
     """
-    if wanted == found:
+    if expected == actual:
         return []
-    if isinstance(wanted, Mapping) and isinstance(found, Mapping):
-        pairs = ((f"{where}.{key}".strip("."), value, found.get(key)) for key, value in wanted.items())
+    if isinstance(expected, Mapping) and isinstance(actual, Mapping):
+        pairs = ((f"{field_path}.{key}".strip("."), value, actual.get(key)) for key, value in expected.items())
         return [element for at, value, other in pairs for element in differing_fields(value, other, at)]
-    if isinstance(wanted, list) and isinstance(found, list) and all(isinstance(element, Mapping) for element in wanted):
+    if (
+        isinstance(expected, list)
+        and isinstance(actual, list)
+        and all(isinstance(element, Mapping) for element in expected)
+    ):
         names, others = (
-            {element["name"]: element for element in items if "name" in element} for items in (wanted, found)
+            {element["name"]: element for element in items if "name" in element} for items in (expected, actual)
         )
-        if len(names) == len(wanted):
-            return differing_fields(names, others, where)
-        return [] if all(element in found for element in wanted) else [where]
-    return [where]
+        if len(names) == len(expected):
+            return differing_fields(names, others, field_path)
+        return [] if all(element in actual for element in expected) else [field_path]
+    return [field_path]
 
 
-def pending_template_change(item: Object, pods: Iterable[Object], ours: str) -> tuple[str, ...]:
+def pending_template_change(item: Object, pods: Iterable[Object], own_variable: str) -> tuple[str, ...]:
     """Return a :attr:`Workload.unsupported` value if a paused Deployment has a pending template change, or else ().
 
     Resuming the rollout would apply that change to the pods. Changes to NODE_IPS are ignored, as are rollouts that
@@ -268,7 +272,9 @@ def pending_template_change(item: Object, pods: Iterable[Object], ours: str) -> 
     if not late:
         return ()
     at = f"deployment/{name} -n {item['metadata']['namespace']}"
-    seen = f"the rollout of {name} is paused with a pending change to {late[0]}{describe_last_manager(item, ours)}"
+    seen = (
+        f"the rollout of {name} is paused with a pending change to {late[0]}{describe_last_manager(item, own_variable)}"
+    )
     todo = f"revert that change, or roll it out first: kubectl rollout resume {at}"
     return seen, "a plan would also roll out that change", todo, "ROLLOUT"
 

@@ -15,7 +15,7 @@ def ovs_release(kube_ovn: str) -> str:
     return _OVS_BRANCH_BY_MINOR.get(minor, "3.5" if minor >= 15 else "")
 
 
-def allows_blanks(kube_ovn: str) -> bool:
+def allows_spaces_in_node_ips(kube_ovn: str) -> bool:
     """Check whether the release's start script finds its own address in a NODE_IPS that contains spaces.
 
     Before v1.12.5, the script searches for a substring. Since v1.15.18 and v1.16.3, it removes spaces first

@@ -62,15 +62,17 @@ def replace_advice(view: ClusterView, name: str, spare: str = "SPARE") -> str:
     return f"kubectl delete node {word(name)}, then ovnswap plan replace {node.address} --with {word(spare)}"
 
 
-def labels_needed(placing: Object) -> dict[str, str]:
+def labels_needed(placement: Object) -> dict[str, str]:
     """Return the labels that a node must have to run the pod. The value is "" if a label only has to exist.
 
     Since Kube-OVN v1.15.18, the labels from the chart's values (MASTER_NODES_LABEL) are in the node affinity. They take
     precedence over any further labels in the nodeSelector, which are not moved between nodes.
     """
-    selector: dict[str, str] = dict(placing.get("nodeSelector") or {})
+    selector: dict[str, str] = dict(placement.get("nodeSelector") or {})
     named = [
-        expression for term in _node_affinity_terms(placing) or [] for expression in term.get("matchExpressions") or []
+        expression
+        for term in _node_affinity_terms(placement) or []
+        for expression in term.get("matchExpressions") or []
     ]
     required = {
         expression["key"]: str((expression.get("values") or [""])[0])
@@ -78,13 +80,13 @@ def labels_needed(placing: Object) -> dict[str, str]:
         if expression["operator"] in ("In", "Exists")
     }
     required |= selector
-    if not _satisfies_placement(placing, required):
+    if not _satisfies_placement(placement, required):
         return {}
     needed = {
         key: value
         for key, value in required.items()
         if key not in _UNIVERSAL_LABELS
-        and not _satisfies_placement(placing, {k: v for k, v in required.items() if k != key})
+        and not _satisfies_placement(placement, {k: v for k, v in required.items() if k != key})
     }
     by_chart = {key: value for key, value in needed.items() if any(expression["key"] == key for expression in named)}
     return by_chart or needed

@@ -45,7 +45,7 @@ class Check:
         return cls(**values)
 
     @property
-    def brief(self) -> str:
+    def one_line_fix(self) -> str:
         """The fix in one line. It includes the commands unless they need manual inspection or a login."""
         if any(not line.startswith("kubectl ") or line.startswith("kubectl get") for line in self.commands):
             return f"{self.todo} (ovnswap status -v shows the commands)"

@@ -20,7 +20,7 @@ class EventSource(NamedTuple):
     sid: str
 
 
-class Appended(NamedTuple):
+class EntryAppended(NamedTuple):
     """A log entry was written at ``position``. Existing entries at or after that position are truncated first.
 
     ``data`` identifies the entry by a command's ID or text, and may be None. ``servers`` is a configuration that maps
@@ -33,72 +33,81 @@ class Appended(NamedTuple):
     servers: Mapping[str, str] | None = None
 
 
-class Committed(NamedTuple):
+class EntriesCommitted(NamedTuple):
     """The server learned that all entries up to ``position`` are committed."""
 
     position: int
 
 
-class Term(NamedTuple):
+class TermRecorded(NamedTuple):
     """A term and the server's vote in it. ``vote`` is None if the server has not voted or its vote is unchanged."""
 
     term: int
     vote: str | None
 
 
-class Led(NamedTuple):
+class LeaderRecorded(NamedTuple):
     """``sid`` is the leader of ``term``. The leader writes this when elected, and followers when they learn of it."""
 
     term: int
     sid: str
 
 
-class Left(NamedTuple):
+class LeftCluster(NamedTuple):
     """The server has left the cluster, and its file will not be opened again."""
 
 
-class Contents(NamedTuple):
+class FileContents(NamedTuple):
     """The contents of a file. ``base`` is the last index in its snapshot. ``led`` lists (term, leader) records."""
 
     cid: str | None
     base: int
     base_term: int
     servers: Mapping[str, str]
-    entries: tuple[Appended, ...]
+    entries: tuple[EntryAppended, ...]
     term: int
     vote: str | None
     commit: int
     led: tuple[tuple[int, str], ...] = ()
 
 
-class Opened(NamedTuple):
+class FileOpened(NamedTuple):
     """A process started with this file. ``remotes`` lists the servers that it contacts to join, if it is joining."""
 
     address: str
     joining: bool
     remotes: tuple[str, ...]
-    contents: Contents
+    contents: FileContents
 
 
-class Rewritten(NamedTuple):
+class FileRewritten(NamedTuple):
     """The file was replaced with a snapshot and the subsequent records."""
 
-    contents: Contents
+    contents: FileContents
 
 
-class Stopped(NamedTuple):
+class ProcessExited(NamedTuple):
     """The process has exited.
 
     ``lost`` lists the events that a power failure discarded, because they were not synced or the disk ignored the sync.
     ``term`` and ``vote`` are the values that the server considered durable.
     """
 
-    lost: tuple[Appended | Committed | Term | Led | Left, ...]
+    lost: tuple[EntryAppended | EntriesCommitted | TermRecorded | LeaderRecorded | LeftCluster, ...]
     term: int
     vote: str | None
 
 
-Fact: TypeAlias = Appended | Committed | Term | Led | Left | Opened | Rewritten | Stopped
+RaftEventData: TypeAlias = (
+    EntryAppended
+    | EntriesCommitted
+    | TermRecorded
+    | LeaderRecorded
+    | LeftCluster
+    | FileOpened
+    | FileRewritten
+    | ProcessExited
+)
 
 
 class RaftEvent(NamedTuple):
@@ -106,27 +115,27 @@ class RaftEvent(NamedTuple):
 
     at: float
     source: EventSource
-    fact: Fact
+    fact: RaftEventData
 
 
 def replay_events(
-    cid: str | None, base: int, base_term: int, servers: Mapping[str, str], facts: Iterable[Fact]
-) -> Contents:
+    cid: str | None, base: int, base_term: int, servers: Mapping[str, str], facts: Iterable[RaftEventData]
+) -> FileContents:
     """Replay ``facts`` on top of a snapshot, and return the contents that a starting server would read."""
-    entries: list[Appended] = []
+    entries: list[EntryAppended] = []
     led: list[tuple[int, str]] = []
     term, vote, commit = 0, None, base
     for fact in facts:
-        if isinstance(fact, Appended):
+        if isinstance(fact, EntryAppended):
             while entries and entries[-1].position >= fact.position:
                 entries.pop()
             entries.append(fact)
-        if isinstance(fact, Appended | Term | Led) and fact.term > term:
+        if isinstance(fact, EntryAppended | TermRecorded | LeaderRecorded) and fact.term > term:
             term, vote = fact.term, None
-        if isinstance(fact, Term) and fact.vote is not None:
+        if isinstance(fact, TermRecorded) and fact.vote is not None:
             vote = fact.vote
-        elif isinstance(fact, Committed):
+        elif isinstance(fact, EntriesCommitted):
             commit = fact.position
-        elif isinstance(fact, Led):
+        elif isinstance(fact, LeaderRecorded):
             led.append((fact.term, fact.sid))
-    return Contents(cid, base, base_term, servers, tuple(entries), term, vote, commit, tuple(led))
+    return FileContents(cid, base, base_term, servers, tuple(entries), term, vote, commit, tuple(led))

@@ -2,8 +2,8 @@
 
 :func:`render` produces the same text as ovsdb-server (ovsdb/raft.c). :func:`parse` also accepts text that was copied
 from a terminal or a web page. It tolerates lost indentation and blank lines, CRLF, trailing spaces, a preceding prompt,
-and the ``status: ok`` that ``kubectl ko`` appends. :data:`KINDS` describes every line. OVS before 2.15 omits elections,
-``Disconnections:`` and ``last msg`` (ovsdb/raft.c of 2.14 and 2.15).
+and the ``status: ok`` that ``kubectl ko`` appends. :data:`LINE_FORMATS` describes every line. OVS before 2.15 omits
+elections, ``Disconnections:`` and ``last msg`` (ovsdb/raft.c of 2.14 and 2.15).
 
 Future releases may print more lines. Above ``Servers:``, a line of the form ``Unknown label: value`` is skipped, and
 :func:`render` does not reproduce it. Any other unknown line is an error, as is a missing, repeated or misplaced line. A
@@ -128,7 +128,7 @@ def has_no_cluster(error: str) -> bool:
 # -- line formats ---------------------------------------------------------------------------------------------------
 
 Fields = Mapping[str, Any]
-Build = Callable[["re.Match[str]"], Fields]
+FieldBuilder = Callable[["re.Match[str]"], Fields]
 
 
 class Occurrence(Enum):
@@ -143,14 +143,14 @@ class Occurrence(Enum):
 class LineFormat:
     """The format of one kind of line.
 
-    ``label`` is its prefix, ``shape`` matches the whole line, and ``build`` extracts the fields. Tuple fields from
+    ``label`` is its prefix, ``pattern`` matches the whole line, and ``build`` extracts the fields. Tuple fields from
     repeated lines are concatenated.
     """
 
     label: str
-    shape: re.Pattern[str]
-    build: Build
-    times: Occurrence = Occurrence.ONCE
+    pattern: re.Pattern[str]
+    build: FieldBuilder
+    occurrence: Occurrence = Occurrence.ONCE
 
     def matches_label(self, line: str) -> bool:
         return line.startswith(self.label)
@@ -181,7 +181,7 @@ def _validate_address(text: str) -> str:
     return text
 
 
-def _pending_server_builder(name: str) -> Build:
+def _pending_server_builder(name: str) -> FieldBuilder:
     return lambda match: {
         name: (PendingServer(match["nick"], match["sid"], _validate_address(match["address"]), match["phase"]),)
     }
@@ -233,7 +233,7 @@ def _convert_groups(match: re.Match[str]) -> Fields:
 
 
 def _line_format(
-    label: str, rest: str, occurrence: Occurrence = Occurrence.ONCE, build: Build = _convert_groups
+    label: str, rest: str, occurrence: Occurrence = Occurrence.ONCE, build: FieldBuilder = _convert_groups
 ) -> LineFormat:
     return LineFormat(label, re.compile(re.escape(label) + rest, re.ASCII), build, occurrence)
 
@@ -246,7 +246,7 @@ def _id_pattern(name: str) -> str:
 _STORAGE_LABEL = "status:"
 _UNKNOWN_FIELD_PATTERN = re.compile(r"[A-Z][A-Za-z-]*(?: [A-Za-z-]+)*: [^()]+", re.ASCII)
 _SERVER_LINE = LineFormat("", _SERVER_ENTRY_PATTERN, _parse_server_entry, Occurrence.ANY)
-KINDS = (
+LINE_FORMATS = (
     _line_format("", rf"(?P<nickname>{_NICKNAME_PATTERN})"),
     _line_format("Name:", r" (?P<database>[A-Za-z0-9_]+)"),
     _line_format("Cluster ID:", rf" (?:not yet known|{_id_pattern('cluster_id')})"),
@@ -302,13 +302,13 @@ def parse(text: str) -> MemberStatus:
         raise Empty(0, "", "no status found: the input is empty")
     fields: dict[str, Any] = {}
     position = 0
-    for kind in KINDS:
+    for kind in LINE_FORMATS:
         taken = 0
         while (index := _find_next_line(kind, taken, lines, position)) is not None:
             for name, value in _parse_line(kind, text, lines, index, fields.get("role")).items():
                 fields[name] = fields[name] + value if name in fields else value
             position, taken = index + 1, taken + 1
-        if not taken and kind.times is Occurrence.ONCE:
+        if not taken and kind.occurrence is Occurrence.ONCE:
             if position < len(lines):
                 raise _parse_error(kind.expectation, text, lines, position)
             raise classify_error(text) or Truncated(
@@ -325,13 +325,15 @@ _SERVER_BEGINS = re.compile(rf"{_NICKNAME_PATTERN} \([0-9a-f]{{1,4}}(?:$| )")
 
 def is_line_start(line: str) -> bool:
     """Check whether the stripped ``line`` starts like a status line other than the first."""
-    return any(kind.label and kind.matches_label(line) for kind in KINDS) or _SERVER_BEGINS.match(line) is not None
+    return (
+        any(kind.label and kind.matches_label(line) for kind in LINE_FORMATS) or _SERVER_BEGINS.match(line) is not None
+    )
 
 
 def is_whole_line(line: str) -> bool:
     """Check whether the stripped ``line`` is a complete status line other than the first."""
-    kind = next((kind for kind in KINDS if kind.label and kind.matches_label(line)), _SERVER_LINE)
-    match = kind.shape.fullmatch(line)
+    kind = next((kind for kind in LINE_FORMATS if kind.label and kind.matches_label(line)), _SERVER_LINE)
+    match = kind.pattern.fullmatch(line)
     try:
         return match is not None and bool(kind.build(match) or True)
     except ValueError:
@@ -351,7 +353,7 @@ def _content_lines(text: str) -> Iterator[tuple[int, str]]:
 
 def _find_next_line(kind: LineFormat, taken: int, lines: list[tuple[int, str]], position: int) -> int | None:
     """Return the index of the next line if it is of ``kind``, or None. Skip unknown lines from future releases."""
-    if taken and kind.times is not Occurrence.ANY:
+    if taken and kind.occurrence is not Occurrence.ANY:
         return None
     while kind.label not in ("", _STORAGE_LABEL) and position < len(lines) and _is_unknown_field(lines[position][1]):
         position += 1
@@ -360,16 +362,16 @@ def _find_next_line(kind: LineFormat, taken: int, lines: list[tuple[int, str]], 
     line = lines[position][1]
     if kind is _SERVER_LINE:
         return position if " (" in line and not line.startswith(_STORAGE_LABEL) else None
-    return position if (kind.matches_label(line) if kind.label else kind.shape.fullmatch(line)) else None
+    return position if (kind.matches_label(line) if kind.label else kind.pattern.fullmatch(line)) else None
 
 
 def _is_unknown_field(line: str) -> bool:
-    known = any(kind.label and kind.matches_label(line) for kind in KINDS)
+    known = any(kind.label and kind.matches_label(line) for kind in LINE_FORMATS)
     return not known and _UNKNOWN_FIELD_PATTERN.fullmatch(line) is not None and classify_error(line) is None
 
 
 def _parse_line(kind: LineFormat, text: str, lines: list[tuple[int, str]], position: int, role: str | None) -> Fields:
-    match = kind.shape.fullmatch(lines[position][1])
+    match = kind.pattern.fullmatch(lines[position][1])
     if match is None:
         description = f"{kind.label!r} line" if kind.label else "server entry"
         raise _parse_error(f"invalid {description}", text, lines, position)

@@ -28,13 +28,13 @@ class ServerState:
 
 
 @dataclass(frozen=True, slots=True)
-class Lane:
+class ServerTimeline:
     """The timeline of one database's server on one node. ``host`` is the node's address."""
 
     database: Database
     node: str
     host: str
-    seen: tuple[ServerState, ...]
+    states: tuple[ServerState, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Margin:
     """The number of failures that a database tolerates from ``at``. It is negative without quorum, None if unknown."""
 
     at: float
-    servers: int | None
+    tolerated_failures: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class RecordedAttempt:
 
     steps: tuple[RecordedStep, ...]
     total: int
-    ended: str = ""
+    outcome: str = ""
 
 
 class MarkKind(Enum):
@@ -82,7 +82,7 @@ class MarkKind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class TimelineEvent:
     """An event on a run's timeline, with its time and description."""
 
     at: float
@@ -92,43 +92,43 @@ class Mark:
 
 @dataclass(frozen=True, slots=True)
 class RecordedMessage:
-    """A message between the servers on two hosts. ``held`` means that the link was down when it was sent."""
+    """A message between the servers on two hosts. ``is_link_down`` means that the link was down when it was sent."""
 
     at: float
     database: Database
     source: str
     target: str
     words: str
-    held: bool = False
+    is_link_down: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Recording:
     """The timeline of one run on one backend.
 
-    ``focus`` is the time of the first failure, or else of the last fault. ``letters`` are the messages around that
-    time, which only ``sim`` captures. ``labels`` maps hosts to node names.
+    ``focus_time`` is the time of the first failure, or else of the last fault. ``messages`` are the messages around
+    that time, which only ``sim`` captures. ``node_names`` maps hosts to node names.
     """
 
     backend: str
     verdict: str
     reasons: tuple[str, ...]
-    began: float
+    started: float
     ended: float
     attempts: tuple[RecordedAttempt, ...]
-    lanes: tuple[Lane, ...]
+    server_timelines: tuple[ServerTimeline, ...]
     margins: dict[Database, tuple[Margin, ...]]
-    marks: tuple[Mark, ...] = ()
+    marks: tuple[TimelineEvent, ...] = ()
     history: History | None = None
-    letters: tuple[RecordedMessage, ...] = ()
-    labels: dict[str, str] = field(default_factory=dict)
+    messages: tuple[RecordedMessage, ...] = ()
+    node_names: dict[str, str] = field(default_factory=dict)
 
     @property
     def bad(self) -> bool:
         return any(mark.kind is MarkKind.BAD for mark in self.marks) or self.verdict in ("unsafe", "stuck", "failed")
 
     @property
-    def focus(self) -> float | None:
+    def focus_time(self) -> float | None:
         for kind, pick in ((MarkKind.BAD, min), (MarkKind.FAULT, max)):
             times = [mark.at for mark in self.marks if mark.kind is kind]
             if times:

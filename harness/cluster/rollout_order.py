@@ -14,7 +14,7 @@ from functools import partial
 from harness.cluster import ClusterView, Fact, Pod, Workload
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
-KEEP_COST = 1000
+DELETE_LAST_COST = 1000
 DELETE_FIRST_COST = -1000
 COST_SINCE = (1, 22)
 
@@ -32,7 +32,7 @@ def may_have_deletion_cost(view: ClusterView) -> bool:
     return not view.knows(Fact.KUBERNETES) or view.versions.kubernetes >= COST_SINCE
 
 
-def outdated(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
+def outdated_pods(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
     """Return the running or pending pods that do not match the workload's template and are not terminating."""
     return tuple(
         pod
@@ -61,7 +61,7 @@ def is_updated(pod: Pod, workload: Workload) -> bool:
     return not pod.behind and all(pod.env.get(name) == value for name, value in workload.env.items())
 
 
-def cost(pod: Pod) -> int:
+def deletion_cost(pod: Pod) -> int:
     """Return the pod's deletion cost. Like Kubernetes, treat a non-numeric value as 0."""
     try:
         return int(pod.annotations.get(DELETION_COST, "0"))
@@ -74,11 +74,11 @@ def cost_to_keep(view: ClusterView, mine: Pod) -> int:
 
     It exceeds the cost of every other pod, because an earlier run may have left a high cost on one of them.
     """
-    others = [cost(pod) + 1 for pod in view.pods_of(mine.app) if pod is not mine and pod.active]
-    return max([KEEP_COST, *others])
+    others = [deletion_cost(pod) + 1 for pod in view.pods_of(mine.app) if pod is not mine and pod.active]
+    return max([DELETE_LAST_COST, *others])
 
 
-def rank(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool, bool, int, float]:
+def deletion_sort_key(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool, bool, int, float]:
     """Return the ReplicaSet's sort key for ``pod``. The pod with the lowest key is deleted first.
 
     ``counts`` sets whether the deletion cost applies. By default, :func:`may_have_deletion_cost` decides.
@@ -87,7 +87,7 @@ def rank(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool,
     return (
         pod.node is not None,
         pod.ready,
-        cost(pod) if counted else 0,
+        deletion_cost(pod) if counted else 0,
         -(pod.ready_since if pod.ready_since is not None else float("inf")),
     )
 
@@ -97,13 +97,16 @@ def _first_to_delete(view: ClusterView, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     if not pods:
         return ()
     cost_modes = dict.fromkeys((may_have_deletion_cost(view), has_deletion_cost(view)))
-    candidates = {pod.name: pod for pod in (min(pods, key=partial(rank, view, counts=counts)) for counts in cost_modes)}
+    candidates = {
+        pod.name: pod
+        for pod in (min(pods, key=partial(deletion_sort_key, view, counts=counts)) for counts in cost_modes)
+    }
     return tuple(candidates.values())
 
 
 def next_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
     """Return the outdated pods that the rollout may delete next. There are at most two candidates."""
-    return _first_to_delete(view, outdated(view, workload))
+    return _first_to_delete(view, outdated_pods(view, workload))
 
 
 def next_victim(view: ClusterView, workload: Workload) -> Pod | None:
@@ -113,11 +116,15 @@ def next_victim(view: ClusterView, workload: Workload) -> Pod | None:
 
 def needs_deletion_cost(view: ClusterView, workload: Workload, victim: Pod) -> bool:
     """Check whether a deletion cost must be set so that ``victim`` is deleted before every other Ready pod."""
-    others = [pod for pod in outdated(view, workload) if pod is not victim and pod.ready]
-    return may_have_deletion_cost(view) and victim.ready and any(cost(pod) <= cost(victim) for pod in others)
+    others = [pod for pod in outdated_pods(view, workload) if pod is not victim and pod.ready]
+    return (
+        may_have_deletion_cost(view)
+        and victim.ready
+        and any(deletion_cost(pod) <= deletion_cost(victim) for pod in others)
+    )
 
 
-def is_certain(view: ClusterView, victim: Pod) -> bool:
+def is_deletion_order_certain(view: ClusterView, victim: Pod) -> bool:
     """Check whether ``victim`` is certain to be deleted first once it has the lowest deletion cost."""
     return has_deletion_cost(view) or not victim.ready or not tied_pods(view, victim)
 
@@ -128,7 +135,7 @@ def tied_pods(view: ClusterView, victim: Pod) -> tuple[Pod, ...]:
     These pods became Ready within a second of ``victim``, or at an unknown time.
     """
     workload = view.workload(victim.app)
-    others = [pod for pod in (outdated(view, workload) if workload is not None else ()) if pod is not victim]
+    others = [pod for pod in (outdated_pods(view, workload) if workload is not None else ()) if pod is not victim]
     return tuple(pod for pod in others if pod.ready and (not view.knows(Fact.READY_SINCE) or _is_close(victim, pod)))
 
 
@@ -152,14 +159,14 @@ def scale_in_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 def is_deleted_last(view: ClusterView, workload: Workload, node: str) -> bool:
     """Check whether every other outdated, Ready pod would be deleted before the pod on ``node``."""
-    pods = outdated(view, workload)
+    pods = outdated_pods(view, workload)
     mine = next((pod for pod in pods if pod.node == node), None)
     if mine is None or len(pods) == 1:
         return True
     if not mine.ready:
         return False
     others = [pod for pod in pods if pod is not mine and pod.ready]
-    if may_have_deletion_cost(view) and any(cost(mine) <= cost(pod) for pod in others):
+    if may_have_deletion_cost(view) and any(deletion_cost(mine) <= deletion_cost(pod) for pod in others):
         return False
     if has_deletion_cost(view):
         return True

@@ -141,7 +141,7 @@ def _supersedes_earlier_runs(record: RunRecord) -> bool:
     return is_change and record.state == DONE
 
 
-def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
+def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
     """Return ``records`` with ``new`` at the end, replacing the earlier state of the same run.
 
     Open runs become ``continued`` if ``new`` completed a membership change, or if it concerns the same nodes, including
@@ -166,7 +166,7 @@ def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
     return (*kept, new)
 
 
-def user() -> str:
+def current_user() -> str:
     """Return the current user's name, or the UID if the name is unknown."""
     with suppress(KeyError, OSError):
         return getpass.getuser()

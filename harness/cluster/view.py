@@ -19,7 +19,7 @@ from harness.cluster.workload_settings import WorkloadSettings
 
 CENTRAL = "ovn-central"
 """The name of the database Deployment and its container, and the value of its pods' ``app`` label."""
-AGENTS = "app in (ovs,ovs-dpdk)"
+OVS_POD_SELECTOR = "app in (ovs,ovs-dpdk)"
 """The label selector for all pods that run ovn-controller: those of ovs-ovn and ovs-ovn-dpdk."""
 
 

@@ -88,7 +88,7 @@ class ObjectPatcher:
             changes = build_patch(item)
             if changes is None:
                 if sent:  # An earlier attempt succeeded, but its response was lost.
-                    self._adopt(kind, item)
+                    self._remember_version(kind, item)
                 return
             self._check_unchanged(kind, item, label)
             # Retrying after a lost response is safe. If the first patch was applied, the resourceVersion has changed.
@@ -101,7 +101,7 @@ class ObjectPatcher:
                     self.set_baseline(kind, changed)
                 return
 
-    def _adopt(self, kind: str, item: Object) -> None:
+    def _remember_version(self, kind: str, item: Object) -> None:
         """Remember ``item`` as the expected version of the workload, unless another client has changed it too.
 
         An increase of one generation is assumed to be this run's own change. After a larger increase, the old version
@@ -126,7 +126,7 @@ class ObjectPatcher:
                 return
             item = self._patch(*request, {"spec": {"paused": True}}, skip_lock_check=was_resumed)
         self.resumed_rollouts.discard(name)
-        self._adopt("Deployment", item)
+        self._remember_version("Deployment", item)
 
     def _is_taken_over(self, label: str, deadline: float) -> bool:
         """Check whether another run has taken over the lock. Retry until the deadline if there is no response."""
@@ -254,8 +254,8 @@ def _describe_rejection(failure: ApiRequestError) -> str:
 def environment_patch(kind_of_template: Object, variable: str, value: str) -> Object | None:
     """Return the spec patch equivalent to ``kubectl set env``, or None if the variable already has this value."""
     template = kind_of_template["spec"]["template"]["spec"]
-    name = kube_objects.container_with(template, variable)
-    if kube_objects.environment(template, name).get(variable) == value:
+    name = kube_objects.container_with_variable(template, variable)
+    if kube_objects.container_environment(template, name).get(variable) == value:
         return None
     entry = {"name": variable, "value": value, "valueFrom": None}
     return {"template": {"spec": {"containers": [{"name": name, "env": [entry]}]}}}
@@ -348,12 +348,15 @@ class ClusterExecutor(Backend, ABC):
                 if parsed is not None:
                     newest = self._patcher.newest_version(kind, item)
                     workloads.append(
-                        parsed if newest is item else (kube_objects.workload(kind, newest, parsed[1]), parsed[1])
+                        parsed if newest is item else (kube_objects.parse_workload(kind, newest, parsed[1]), parsed[1])
                     )
                     central = newest if parsed[0].name == CENTRAL else central
         addresses = next((w.env.get("NODE_IPS", "") for w, _ in workloads if w.name == CENTRAL), "")
         nodes = self._list_parsed(
-            "Node", kube_objects.node, split_list(addresses), labels="" if include_all else self.installation.label[0]
+            "Node",
+            kube_objects.parse_node,
+            split_list(addresses),
+            labels="" if include_all else self.installation.label[0],
         )
         containers = {
             w.app: container for w, container in workloads if w.app and (include_all or w.kind != "DaemonSet")
@@ -519,14 +522,14 @@ def _parse_workload(item: Object, kind: str, central: str) -> tuple[Workload, st
     """
     name, template = item["metadata"]["name"], item["spec"]["template"]["spec"]
     if kind == "Deployment" and name == CENTRAL:
-        return kube_objects.workload(kind, item, central), central
-    container = kube_objects.container_with(template, "OVN_DB_IPS")
+        return kube_objects.parse_workload(kind, item, central), central
+    container = kube_objects.container_with_variable(template, "OVN_DB_IPS")
     if name != MONITOR and not any(
         variable["name"] == "OVN_DB_IPS" for entry in template["containers"] for variable in entry.get("env") or []
     ):
         return None
-    return kube_objects.workload(kind, item, container), container
+    return kube_objects.parse_workload(kind, item, container), container
 
 
 def _parse_pod(item: Object, containers: Mapping[str, str], origin: float) -> Pod:
-    return kube_objects.pod(item, containers[item["metadata"]["labels"]["app"]], origin)
+    return kube_objects.parse_pod(item, containers[item["metadata"]["labels"]["app"]], origin)

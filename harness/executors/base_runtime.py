@@ -20,7 +20,7 @@ from fake_kube.runtime import Clock, ProbeKind, Timer
 from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import raft_address
-from harness.cluster.faults import LATENT, NETWORK, PROPERTIES, STARTS_LATE, Fault, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
 from harness.errors import BadInput
 
 SIGKILL_EXIT_CODE = 137
@@ -157,7 +157,7 @@ class BaseContainer(ABC, Generic[M]):
         """Send SIGSTOP (if ``stop`` is true) or SIGCONT to the servers, and return whether their state changed."""
 
     @abstractmethod
-    def peers(self, database: Database) -> PeerObservation:
+    def query_peers(self, database: Database) -> PeerObservation:
         """Query the servers at the other addresses in NODE_IPS from this node."""
 
     @abstractmethod
@@ -300,7 +300,7 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     # -- leader checker -------------------------------------------------------------------------------------------
 
-    def hooks(self) -> LeaderCheckerHooks:
+    def leader_checker_hooks(self) -> LeaderCheckerHooks:
         """Return the callbacks through which Kube-OVN's simulated leader checker acts on the database servers.
 
         Besides labeling pods, the leader checker of some releases queries peers, deletes a database, exits fatally,
@@ -325,7 +325,7 @@ class BaseRuntime(ABC, Generic[M, C]):
     def _query_peers(self, pod: Pod, db: str, on_result: Callable[[PeerObservation], None]) -> None:
         container = self._running_container(pod)
         if container is not None:
-            self._run_query(partial(container.peers, Database(db)), on_result)
+            self._run_query(partial(container.query_peers, Database(db)), on_result)
 
     def _delete_database(self, pod: Pod, db: str) -> None:
         container = self._running_container(pod)
@@ -452,7 +452,7 @@ class MachineFaults:
                 runtime.rejoin([(a, b) for a in nodes for b in nodes])
                 return changed
             case FaultKind.NB_CUT | FaultKind.SB_CUT:
-                (database,) = PROPERTIES[fault.kind].cuts
+                (database,) = FAULT_PROPERTIES[fault.kind].partitioned_databases
                 pairs = [pair for a in nodes for b in others for pair in ((a, b), (b, a))]
                 return runtime.cut(pairs, database.raft_port)
             case FaultKind.BRIDGE:
@@ -496,11 +496,11 @@ class MachineFaults:
         raise NotImplementedError(f"fault {kind.value} cannot be injected on a machine")
 
     def count_fault_effects(self, kind: FaultKind, machine: BaseMachine) -> int:
-        """Return how many times a fault with a delayed effect (:data:`harness.cluster.faults.LATENT`) has taken
+        """Return how many times a fault with a delayed effect (:data:`harness.cluster.faults.LATENT_FAULTS`) has taken
         effect.
         """
-        assert kind in LATENT, "only latent faults have an effect count"
-        return self._machines.count_affected_messages() if kind in NETWORK else machine.count_fault_effects(kind)
+        assert kind in LATENT_FAULTS, "only latent faults have an effect count"
+        return self._machines.count_affected_messages() if kind in NETWORK_FAULTS else machine.count_fault_effects(kind)
 
 
 def _inject_container_fault(kind: FaultKind, container: BaseContainer[Any]) -> bool:

@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
-from fake_kube.kube_ovn import OVS, install
+from fake_kube.kube_ovn import OVS_DAEMONSET, install
 from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
@@ -215,7 +215,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
         If the clients run in another cluster, they are assumed to follow every change of NODE_IPS.
         """
-        kind, name = ("Deployment", CONTROLLER) if database is Database.NB else ("DaemonSet", OVS)
+        kind, name = ("Deployment", CONTROLLER) if database is Database.NB else ("DaemonSet", OVS_DAEMONSET)
         with self.guard():
             if not self.spec.clients:
                 return split_list(self.kube.workload("Deployment", CENTRAL).env["NODE_IPS"])

@@ -11,10 +11,10 @@ from collections.abc import Iterable
 
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation
-from harness.invariants.liveness import LIVENESS, Converged, MembershipChangesFinish
+from harness.invariants.liveness import LIVENESS_PROPERTIES, Converged, MembershipChangesFinish
 from harness.invariants.monitor import Monitor
 from harness.invariants.procedure import (
-    PROCEDURE,
+    PROCEDURE_PROPERTIES,
     AddressAgreement,
     FilesAfterRemoval,
     QuorumMargin,
@@ -23,12 +23,12 @@ from harness.invariants.procedure import (
 )
 from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite, OneClusterId
 from harness.invariants.run_context import RunContext
-from harness.invariants.validity import META
+from harness.invariants.validity import VALIDITY_PROPERTIES
 
 World = RunContext
 """The original name of :class:`RunContext`, kept for compatibility."""
 
-CATALOGUE = (*RAFT, *PROCEDURE, *LIVENESS, *META)
+CATALOGUE = (*RAFT, *PROCEDURE_PROPERTIES, *LIVENESS_PROPERTIES, *VALIDITY_PROPERTIES)
 """All properties, ordered by ID within each group."""
 
 END_STATE: tuple[type[Invariant], ...] = (
@@ -49,11 +49,11 @@ def violations(end: EndState, properties: Iterable[type[Invariant]] = END_STATE)
 __all__ = [
     "CATALOGUE",
     "END_STATE",
-    "LIVENESS",
-    "META",
-    "PROCEDURE",
+    "LIVENESS_PROPERTIES",
+    "PROCEDURE_PROPERTIES",
     "RAFT",
     "SAFETY",
+    "VALIDITY_PROPERTIES",
     "ElectionSafety",
     "EndState",
     "Ending",

@@ -13,17 +13,17 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.raft_events import (
-    Appended,
-    Committed,
-    Contents,
+    EntriesCommitted,
+    EntryAppended,
     EventSource,
-    Led,
-    Left,
-    Opened,
+    FileContents,
+    FileOpened,
+    FileRewritten,
+    LeaderRecorded,
+    LeftCluster,
+    ProcessExited,
     RaftEvent,
-    Rewritten,
-    Stopped,
-    Term,
+    TermRecorded,
 )
 
 Servers = Mapping[str, str]
@@ -128,7 +128,7 @@ class ServerHistory:
         return self.configs[-1][0] if self.configs else 0
 
 
-class GhostState:
+class RaftHistory:
     """The Raft state of all databases in one run. ``hooks`` maps each kind of event to the properties' handlers."""
 
     def __init__(self) -> None:
@@ -136,20 +136,20 @@ class GhostState:
         self.replicas: dict[tuple[Database, str], ServerHistory] = {}
         self.hooks: dict[str, Hooks] = dict.fromkeys(RAFT_EVENT_KINDS, ())
         self._handlers: dict[type, Callable[[Any, Any], None]] = {
-            Appended: self._record_append,
-            Committed: self._record_commit,
-            Term: self._record_term,
-            Led: self._record_leader,
-            Left: self._record_leave,
-            Rewritten: self._record_rewrite,
-            Stopped: self._record_stop,
+            EntryAppended: self._record_append,
+            EntriesCommitted: self._record_commit,
+            TermRecorded: self._record_term,
+            LeaderRecorded: self._record_leader,
+            LeftCluster: self._record_leave,
+            FileRewritten: self._record_rewrite,
+            ProcessExited: self._record_stop,
         }
 
     def apply(self, event: RaftEvent) -> None:
         """Apply one event and notify the properties."""
         _, source, fact = event
         server = self.replicas.get((source[0], source[2]))
-        if type(fact) is Opened:
+        if type(fact) is FileOpened:
             self._record_open(source, server, fact)
         elif server is not None:
             self._handlers[type(fact)](server, fact)
@@ -172,7 +172,7 @@ class GhostState:
 
     # -- the log ------------------------------------------------------------------------------------------------
 
-    def _record_append(self, server: ServerHistory, fact: Appended) -> None:
+    def _record_append(self, server: ServerHistory, fact: EntryAppended) -> None:
         index, term, data, servers = fact
         terms = server.terms
         offset = index - server.base - 1
@@ -193,7 +193,7 @@ class GhostState:
             self._notify("configure", server, index, servers, server.servers)
             server.configs.append((index, servers))
 
-    def _record_commit(self, server: ServerHistory, fact: Committed) -> None:
+    def _record_commit(self, server: ServerHistory, fact: EntriesCommitted) -> None:
         index = fact[0]
         before = server.commit
         for hook in self.hooks["commit"]:
@@ -225,7 +225,7 @@ class GhostState:
 
     # -- terms --------------------------------------------------------------------------------------------------
 
-    def _record_term(self, server: ServerHistory, fact: Term) -> None:
+    def _record_term(self, server: ServerHistory, fact: TermRecorded) -> None:
         term, vote = fact
         for hook in self.hooks["term"]:
             hook(server, term)
@@ -237,7 +237,7 @@ class GhostState:
                 hook(server, term, vote)
             server.vote = vote
 
-    def _record_leader(self, server: ServerHistory, fact: Led) -> None:
+    def _record_leader(self, server: ServerHistory, fact: LeaderRecorded) -> None:
         term, sid = fact
         raft = server.raft
         known = raft.leaders.setdefault(term, sid)
@@ -259,7 +259,7 @@ class GhostState:
         known[cid] = raft = ClusterHistory(cid)
         return raft, True
 
-    def _record_open(self, source: EventSource, last: ServerHistory | None, fact: Opened) -> None:
+    def _record_open(self, source: EventSource, last: ServerHistory | None, fact: FileOpened) -> None:
         first = not self.rafts.get(source.database)
         raft, new = self._get_cluster(source.database, fact.contents.cid)
         server = ServerHistory(source, raft, fact.address)
@@ -272,7 +272,7 @@ class GhostState:
             self._notify("found", server, first)
         self._notify("open", server, last, fact.joining, fact.remotes)
 
-    def _record_rewrite(self, server: ServerHistory, fact: Rewritten) -> None:
+    def _record_rewrite(self, server: ServerHistory, fact: FileRewritten) -> None:
         contents = fact.contents
         before = server.base, server.commit, server.end
         if contents.cid != server.raft.cid:
@@ -281,7 +281,7 @@ class GhostState:
         self._load_contents(server, contents)
         self._notify("replace", server, *before)
 
-    def _load_contents(self, server: ServerHistory, contents: Contents) -> None:
+    def _load_contents(self, server: ServerHistory, contents: FileContents) -> None:
         """Replace the server's state with the contents of a complete file."""
         server.term, server.vote, server.commit = contents.term, contents.vote, contents.commit
         server.base, server.base_term = contents.base, contents.base_term
@@ -304,20 +304,20 @@ class GhostState:
                 server.leads = max(server.leads, term)
         self._record_committed(server, contents.base, contents.commit)
 
-    def _record_leave(self, server: ServerHistory, _fact: Left) -> None:
+    def _record_leave(self, server: ServerHistory, _fact: LeftCluster) -> None:
         server.left = True
 
-    def _record_stop(self, server: ServerHistory, fact: Stopped) -> None:
+    def _record_stop(self, server: ServerHistory, fact: ProcessExited) -> None:
         """Mark the server as stopped and discard its lost entries. Votes that peers may know of are not discarded."""
         server.running = False
         lost_votes = []
         for lost in fact.lost:
-            if type(lost) is Appended:
+            if type(lost) is EntryAppended:
                 _truncate_log(server, lost.position)
-            elif type(lost) is Term and lost.vote is not None:
+            elif type(lost) is TermRecorded and lost.vote is not None:
                 if lost.term > fact.term or (lost.term == fact.term and fact.vote is None):
                     lost_votes.append((lost.term, lost.vote))
-            elif type(lost) is Committed:
+            elif type(lost) is EntriesCommitted:
                 server.commit = server.base
         if fact.lost:
             server.term, server.vote = fact.term, fact.vote

@@ -134,5 +134,5 @@ def pending_membership_changes(status: MemberStatus) -> list[str]:
     return changes + [f"removing {server.address}" for server in status.removing]
 
 
-LIVENESS: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish)
+LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish)
 """The properties L1 to L3, which must hold once all faults have ended."""

@@ -727,7 +727,7 @@ class NodeAfterRemoval(Invariant):
                 )
 
 
-PROCEDURE: tuple[type[Invariant], ...] = (
+PROCEDURE_PROPERTIES: tuple[type[Invariant], ...] = (
     *(QuorumMargin, WorstMargin, KickPrecondition, KickConfirmed, FilesAfterRemoval, JoinSource, NewMemberVotes),
     *(SameMembers, AddressAgreement, Resumable, SerialActors, NotVacuous, RolloutRestored, LastCopy),
     NodeAfterRemoval,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.invariants.ghost_state import GhostState
+from harness.invariants.ghost_state import RaftHistory
 
 FAULT_GRACE_SECONDS = 180.0
 """The grace period after a fault, in seconds on the executor's clock.
@@ -82,7 +82,7 @@ class RunContext:
     """Databases in which a raft property is known to be violated."""
     hear: Callable[[float, str], None] = lambda _at, _words: None
     """A callback that receives the time and the message of each entry for the event log."""
-    chronicle: GhostState = field(default_factory=GhostState)
+    chronicle: RaftHistory = field(default_factory=RaftHistory)
 
     @property
     def has_recent_fault(self) -> bool:
@@ -106,5 +106,5 @@ class RunContext:
         """Record the extra clusters and leaders that exist before the procedure starts."""
         self.strangers, self.divided = foreign_cluster_ids(view), split_cluster_ids(view)
         self.rivals = frozenset(
-            status.server_id for database in DATABASES for _, status in health.rivals(view, database)
+            status.server_id for database in DATABASES for _, status in health.rival_leaders(view, database)
         )

@@ -80,5 +80,5 @@ class FaultEffect(Invariant):
         return ["the fault had no effect"] if effects and not any(effects) else []
 
 
-META: tuple[type[Invariant], ...] = (ModelValidity, FaultEffect)
+VALIDITY_PROPERTIES: tuple[type[Invariant], ...] = (ModelValidity, FaultEffect)
 """The properties M1 and M2, which check that a run is a valid test."""

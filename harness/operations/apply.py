@@ -86,18 +86,19 @@ class LockedCluster:
 
     def run_plan(
         self,
-        wanted: PlanRequest,
-        saved: Plan | None = None,
-        ends: Callable[[ClusterView, Plan], bool] | None = None,
+        request: PlanRequest,
+        saved_plan: Plan | None = None,
+        should_stop: Callable[[ClusterView, Plan], bool] | None = None,
         until: str = "",
-        patience: float = 0.0,
+        timeout: float = 0.0,
         back: bool = False,
     ) -> RunOutcome:
-        """Build the plan for the request ``wanted``, have the operator confirm it, and run it.
+        """Build the plan for ``request``, have the operator confirm it, and run it.
 
-        The plan must match ``saved``, if given. ``ends`` decides before each step whether to stop, and ``until``
-        describes that condition. Transient refusals after an interrupted run, such as an election, are retried for
-        ``patience`` seconds. ``back`` records the run as a rollback. Raises :class:`DryRunFinished` in a dry run.
+        The plan must match ``saved_plan``, if given. ``should_stop`` decides before each step whether to stop, and
+        ``until`` describes that condition. Transient refusals after an interrupted run, such as an election, are
+        retried for ``timeout`` seconds. ``back`` records the run as a rollback. Raises :class:`DryRunFinished` in a dry
+        run.
         """
         from harness.executors.kube import ovsdb_commands, pod_exec
 
@@ -109,18 +110,18 @@ class LockedCluster:
                 why="the probe measures the stalls",
                 todo="remove one of them",
             )
-        if settings.conditions.stall and wanted.verb == PlanVerb.RESTORE:
+        if settings.conditions.stall and request.verb == PlanVerb.RESTORE:
             raise BadInput(
                 "--max-stall is not supported with restore",
                 why="the restore would overwrite the probe's writes",
                 todo="remove the option",
             )
-        skips_probe = settings.no_writes or wanted.verb == PlanVerb.RESTORE
-        view, plan, control, nodes = self._plan_and_confirm(wanted, saved, patience, until)
+        skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
+        view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until)
         self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
         journal.control = control
-        if ends is not None:
-            control.custom_stop_condition = lambda now: until if ends(now, plan) else ""
+        if should_stop is not None:
+            control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
         record = replace(create_run_record(settings, plan, view), back=back)
         journal.run_fields = {**record.as_dict(), "cluster": executor.installation.uid, "plan": plan.as_dict()}
         earlier_runs = self.lock.runs
@@ -152,7 +153,7 @@ class LockedCluster:
         return outcome
 
     def _plan_and_confirm(
-        self, request: PlanRequest, saved: Plan | None, timeout: float, until: str
+        self, request: PlanRequest, saved_plan: Plan | None, timeout: float, until: str
     ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
         """Build the plan and request confirmation.
 
@@ -163,10 +164,10 @@ class LockedCluster:
 
         callbacks, notify = self._callbacks, self._callbacks.on_message
         while True:
-            view, plan, files = self._plan_with_retries(request, saved, timeout)
+            view, plan, files = self._plan_with_retries(request, saved_plan, timeout)
             check_own_node(plan, find_own_node(in_cluster=self.executor.api.connection.context == IN_CLUSTER))
             if self._settings.rehearsal is not None:
-                require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, say=notify)
+                require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, notify=notify)
             check_release(plan, view)
             # A partially applied change should proceed as far as it can, unless it would stop ovn-central.
             is_probed = not plan.refusals and (stops_central(plan) or not (timeout or until))
@@ -183,7 +184,7 @@ class LockedCluster:
             if (
                 not timeout
                 or plan.refusals
-                or self._plan_with_retries(request, saved, timeout)[1].digest == plan.digest
+                or self._plan_with_retries(request, saved_plan, timeout)[1].digest == plan.digest
             ):
                 return view, plan, control, helper_nodes(plan, view, files) if is_probed and not plan.refusals else []
             notify("the cluster changed while waiting for confirmation, so the plan is being rebuilt")
@@ -201,7 +202,7 @@ class LockedCluster:
         return view
 
     def _plan_with_retries(
-        self, request: PlanRequest, saved: Plan | None, timeout: float
+        self, request: PlanRequest, saved_plan: Plan | None, timeout: float
     ) -> tuple[ClusterView, Plan, FileInspector]:
         deadline, has_notified = self.executor.now() + timeout, False
         while True:
@@ -210,7 +211,7 @@ class LockedCluster:
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
                 view = with_backups(view, self.lock.runs)
-                plan = replan(request, saved, view, files, self.executor.installation.uid)
+                plan = replan(request, saved_plan, view, files, self.executor.installation.uid)
                 if all(check.id != "LAST-COPY" for check in plan.refusals):
                     break
             new = view.node(plan.new.node) if timeout and plan.new is not None else None
@@ -248,18 +249,18 @@ def lock_cluster(
 
 
 def acquire_lock(
-    executor: KubernetesExecutor, run_id: str, say: Callable[[str], None] = ignore, *, outwait_holder: bool = False
+    executor: KubernetesExecutor, run_id: str, notify: Callable[[str], None] = ignore, *, outwait_holder: bool = False
 ) -> LeaseLock:
     """Check every permission that a run can need, and take the lock.
 
     Raises :class:`Refused` with the missing permissions, or :class:`Locked` with the holder of the lock.
     """
-    executor.api.notify = say
+    executor.api.notify = notify
     executor.require(*REQUIRED_ROLES)
     previous_holder = executor.acquire(run_id, outwait_holder=outwait_holder)
-    say(f"lock: acquired by this run ({run_id})")
+    notify(f"lock: acquired by this run ({run_id})")
     if previous_holder is not None:
-        say(
+        notify(
             f"lock: taken over from {previous_holder.describe()}; "
             "any changes from that run are detected from the cluster's state"
         )
@@ -279,7 +280,7 @@ def check_release(plan: Plan, view: ClusterView) -> None:
     unchecked = not plan.checks and plan.verb != PlanVerb.RECOVER
     for finding in blocking_findings(view, target_addresses) if unchecked else ():
         check = finding.check
-        raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.brief)
+        raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.one_line_fix)
     kicks = [number for number, step in enumerate(plan.steps) if isinstance(step, Kick | Remove)]
     node_ips_updates = [
         number

@@ -13,7 +13,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.kube_objects import is_container_running
 from harness.cluster.preflight import OK, REFUSED, Check
-from harness.cluster.view import AGENTS
+from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import Refused, StepFailed
 from harness.procedures import steps
 from harness.procedures.plan import Plan
@@ -55,7 +55,7 @@ def check_capabilities(
     if any(isinstance(step, steps.ResetAgents) for step in plan.steps):
         from harness.executors.kube.executor import OVS_CONTAINER
 
-        checks.append(_check_exec(executor, AGENTS, OVS_CONTAINER, view))
+        checks.append(_check_exec(executor, OVS_POD_SELECTOR, OVS_CONTAINER, view))
     for node in helper_nodes(plan, view, inspect_files):
         try:
             executor.directories.dry_run_pod(node)

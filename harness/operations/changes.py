@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness.cluster import ClusterView, health
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, RunRecord, user, utc_now
+from harness.cluster.run_record import DONE, RunRecord, current_user, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
@@ -36,14 +36,14 @@ from harness.util.quoting import word
 
 AT_SAFE_POINT = "the cluster is at a safe point"
 VERBS = ("remove", "add", "replace", "readdress", "repair", "restore", "recover")
-_DEFAULTS = RunSettings()
+_DEFAULT_SETTINGS = RunSettings()
 
 
 def apply_change(
     cluster: ClusterRef,
     request: PlanRequest | Plan,
     callbacks: Callbacks,
-    settings: RunSettings = _DEFAULTS,
+    settings: RunSettings = _DEFAULT_SETTINGS,
     *,
     expected: Callable[[Executor], Plan | None] | None = None,
 ) -> ChangeResult:
@@ -83,7 +83,7 @@ def validate_request(request: PlanRequest) -> None:
 def resume_change(
     cluster: ClusterRef,
     callbacks: Callbacks,
-    settings: RunSettings = _DEFAULTS,
+    settings: RunSettings = _DEFAULT_SETTINGS,
     *,
     journal: Path | None = None,
     procedure: str | None = None,
@@ -105,7 +105,7 @@ def resume_change(
             )
             notify(f"resuming: {describe_run(record)}")
             try:
-                outcome = locked.run_plan(request, patience=SETTLE_TIMEOUT, back=record.back)
+                outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=record.back)
             except NothingToDo as done:
                 notify(f"nothing to do: {done.seen}")
                 mark_done(locked, record)
@@ -118,7 +118,7 @@ def resume_change(
 def abort_change(
     cluster: ClusterRef,
     callbacks: Callbacks,
-    settings: RunSettings = _DEFAULTS,
+    settings: RunSettings = _DEFAULT_SETTINGS,
     *,
     back: bool = False,
     procedure: str | None = None,
@@ -132,11 +132,11 @@ def abort_change(
     if request_stop(cluster, callbacks.on_message, back=back):
         return ChangeResult(ResultKind.STOP_REQUESTED)
     return abort_inactive_run(
-        cluster, callbacks, settings, back=back, procedure=procedure, accept_stall=accept_stall, mend=mend
+        cluster, callbacks, settings, back=back, procedure=procedure, accept_stall=accept_stall, reconcile=mend
     )
 
 
-def request_stop(cluster: ClusterRef, say: Callable[[str], None], *, back: bool) -> bool:
+def request_stop(cluster: ClusterRef, notify: Callable[[str], None], *, back: bool) -> bool:
     """Ask the run that holds the lock to stop at its next safe point. Return False if no run is in progress."""
     with cluster.connect() as executor:
         from harness.executors.kube import lease
@@ -144,10 +144,10 @@ def request_stop(cluster: ClusterRef, say: Callable[[str], None], *, back: bool)
         holder = lease.read(executor.api, executor.installation.namespace)
         if holder is None or not holder.is_active:
             return False
-        lease.request_stop(executor.api, executor.installation.namespace, holder.run_id, user())
-    say(f"asked the active run to stop: {holder.describe()}")
+        lease.request_stop(executor.api, executor.installation.namespace, holder.run_id, current_user())
+    notify(f"asked the active run to stop: {holder.describe()}")
     rollback_hint = "; after it has stopped, roll back: ovnswap abort --rollback" if back else ""
-    say(
+    notify(
         "the run checks for this every 15 s, then stops at its next safe point; "
         f"to follow it: ovnswap status{rollback_hint}"
     )
@@ -162,7 +162,7 @@ def abort_inactive_run(
     back: bool,
     procedure: str | None,
     accept_stall: bool,
-    mend: bool,
+    reconcile: bool,
 ) -> ChangeResult:
     """Take the lock and abort a run that is no longer in progress. See :func:`abort_change`."""
     notify = callbacks.on_message
@@ -177,11 +177,11 @@ def abort_inactive_run(
             notify(f"{action}: {describe_run(record)}")
             try:
                 if is_rollback:
-                    request = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=mend)
-                    outcome = locked.run_plan(request, patience=SETTLE_TIMEOUT, back=True)
+                    request = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=reconcile)
+                    outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=True)
                 elif back:
                     outcome = _roll_back(
-                        locked, recorded, replace(rollback_request(record, accept_stall), mend=mend), notify
+                        locked, recorded, replace(rollback_request(record, accept_stall), mend=reconcile), notify
                     )
                 elif _is_at_safe_point(locked, recorded):
                     notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
@@ -189,9 +189,9 @@ def abort_inactive_run(
                 else:
                     outcome = locked.run_plan(
                         recorded,
-                        ends=lambda view, plan: plan.is_safe_to_leave(view),
+                        should_stop=lambda view, plan: plan.is_safe_to_leave(view),
                         until=AT_SAFE_POINT,
-                        patience=SETTLE_TIMEOUT,
+                        timeout=SETTLE_TIMEOUT,
                         back=record.back,
                     )
             except NothingToDo as done:
@@ -234,7 +234,7 @@ def _roll_back(
             raise Refused(problem, why="the node would have to rejoin as a member", todo=todo)
         notify("a rollback is not possible from the current state, so the run first continues until it is")
         until = "a rollback is possible"
-        outcome = locked.run_plan(forward, ends=can_roll_back, until=until, patience=SETTLE_TIMEOUT)
+        outcome = locked.run_plan(forward, should_stop=can_roll_back, until=until, timeout=SETTLE_TIMEOUT)
         if not isinstance(outcome.error, StoppedSafe):
             return outcome
     return locked.run_plan(rollback, back=True)

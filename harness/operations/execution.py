@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
-from harness.cluster.run_record import RunRecord, user, utc_now
+from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
 from harness.operations.settings import RunSettings
@@ -20,7 +20,7 @@ from harness.report.run_live import Reporter
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
 from harness.runner.audit import AuditTrail
-from harness.runner.end_check import check_end_state, settle
+from harness.runner.end_check import check_end_state, wait_until_settled
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
@@ -35,7 +35,7 @@ class RunTarget:
 
     executor: LabExecutor
     backend: str
-    where: str
+    description: str
     lock: LeaseLock | None = None
 
 
@@ -46,7 +46,7 @@ def run(
 
     The end state is not checked if the plan has refusals. On a real cluster, it is only checked if the plan completed.
     """
-    start_time, started, recorder = utc_now(), lab.executor.now(), RunRecorder(journal.note)
+    start_time, started, recorder = utc_now(), lab.executor.now(), RunRecorder(journal.record_without_timestamp)
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
 
     def on_poll(margins: Mapping[str, int]) -> None:
@@ -59,13 +59,13 @@ def run(
             control.check_write_stalls(client)
 
     session = MonitoredExecutor(lab.executor, on_poll, plan, recorder)
-    audit = AuditTrail(lab.executor, journal.note)
+    audit = AuditTrail(lab.executor, journal.record_without_timestamp)
 
     def watch(progress: Progress) -> None:
         recorder.record_progress(progress)
         audit.record_progress(progress, recorder.view)
         if lab.lock is not None and progress.kind == "started":
-            lab.lock.step = f"{progress.number}/{progress.total} {progress.step.title}"
+            lab.lock.set_current_step = f"{progress.number}/{progress.total} {progress.step.title}"
         reporter(progress)
 
     error, history, end, seconds = None, None, None, 0.0
@@ -77,7 +77,7 @@ def run(
             seconds = lab.executor.now() - started
             if error is None:
                 session.ended("done")
-                settle(session)
+                wait_until_settled(session)
             if not isinstance(error, Interrupted):
                 audit.record_statuses("after", recorder.view)
         except OvnswapError as failed:  # The client failed to start, or the final poll failed.
@@ -91,7 +91,7 @@ def run(
             journal.record("judged", lost=end.lost, violations=end.violations, problems=end.problems)
     return RunOutcome(
         plan=plan,
-        where=lab.where,
+        cluster_description=lab.description,
         backend=lab.backend,
         steps=recorder.steps,
         seconds=seconds,
@@ -101,8 +101,8 @@ def run(
         error=error,
         history=history,
         end=end,
-        lowest=session.lowest,
-        announced=plan.lowest_tolerance(session.before) if session.before is not None else {},
+        lowest_tolerance=session.lowest_tolerance,
+        forecast_tolerance=plan.lowest_tolerance(session.before) if session.before is not None else {},
         recorder=recorder,
     )
 
@@ -153,7 +153,7 @@ def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> R
         **PlanRequest.from_plan(plan).to_record_fields(),
         command=settings.command,
         digest=plan.digest,
-        who=user(),
+        who=current_user(),
         host=socket.gethostname(),
         journal=str(settings.journal_path.absolute()),
         members=tuple(node.name for node in view.nodes if node.address in view.node_ips),

@@ -21,23 +21,25 @@ MAX_RECEIPT_BYTES = 256 * MIB
 
 
 def replan(
-    wanted: PlanRequest,
-    saved: Plan | None,
+    request: PlanRequest,
+    saved_plan: Plan | None,
     view: ClusterView,
-    look: FileInspector,
+    inspect_files: FileInspector,
     uid: str = "",
     *,
     in_lab: bool = False,
 ) -> Plan:
-    """Return the plan for the cluster's current state, or the ``saved`` plan if it still matches.
+    """Return the plan for the cluster's current state, or the ``saved_plan`` plan if it still matches.
 
     Raise :class:`PlanStale` if the cluster has changed since the plan was saved, or is a different cluster. The cluster
     is identified by its servers and by ``uid``, the UID of its kube-system namespace. With ``in_lab``, a lab that
     resembles the cluster is also accepted.
     """
-    if saved is not None:
-        mismatch = saved.bound.describe_difference(view, uid) if saved.bound is not None and not in_lab else ""
-        for target in (saved.old, saved.new):
+    if saved_plan is not None:
+        mismatch = (
+            saved_plan.bound.describe_difference(view, uid) if saved_plan.bound is not None and not in_lab else ""
+        )
+        for target in (saved_plan.old, saved_plan.new):
             if target is not None and (location := target.describe_mismatch(view)):
                 mismatch = f"the plan is for {target.node} at {target.address}, which {location}"
         if mismatch:
@@ -47,24 +49,24 @@ def replan(
                 todo="create a new plan from this cluster",
             )
     try:
-        plan = build_plan_with_remedies(wanted, view, look)
+        plan = build_plan_with_remedies(request, view, inspect_files)
     except NothingToDo:
         raise
     except BadInput as error:
-        if saved is None:
+        if saved_plan is None:
             raise
         why = "the plan was created for a different cluster, or the cluster has changed"
         raise PlanStale(error.seen, why=why, todo=error.todo) from None
-    if saved is not None and wanted.function is None and is_python_procedure(saved.procedure):
-        check_not_stale(saved, build_reference_plan(wanted, view, look), view)
-    plan = plan if saved is None else reuse_saved_plan(saved, plan, view)
-    if saved is not None and plan.digest != saved.digest:
+    if saved_plan is not None and request.function is None and is_python_procedure(saved_plan.procedure):
+        check_not_stale(saved_plan, build_reference_plan(request, view, inspect_files), view)
+    plan = plan if saved_plan is None else reuse_saved_plan(saved_plan, plan, view)
+    if saved_plan is not None and plan.digest != saved_plan.digest:
         raise PlanStale(
-            f"the saved plan (digest {saved.digest}) does not match the plan for the cluster's current state "
+            f"the saved plan (digest {saved_plan.digest}) does not match the plan for the cluster's current state "
             f"(digest {plan.digest})",
             why="the plan was created for a different cluster, or the cluster has changed",
             todo="create a new plan: "
-            f"ovnswap plan {PlanRequest.from_plan(saved).subject}{procedure_option(saved.procedure)}",
+            f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.procedure)}",
         )
     return plan
 
@@ -83,11 +85,11 @@ def read_receipt_file(path: Path) -> str:
 def require_rehearsal(
     plan: Plan,
     path: Path,
-    least: str = receipt.ALL,
+    min_coverage: str = receipt.ALL,
     *,
     every_fault: bool = False,
     read: Callable[[Path], str],
-    say: Callable[[str], None],
+    notify: Callable[[str], None],
 ) -> receipt.Receipt:
     """Load the rehearsal receipt at ``path``, and check that it records a successful rehearsal of ``plan``.
 
@@ -97,16 +99,20 @@ def require_rehearsal(
     with parsing_file(str(path)):
         loaded = receipt.load(read(path), str(path))
         receipt.check_matches_plan(loaded, plan)
-    if why := loaded.shortfall(least, every_fault=every_fault):
+    if why := loaded.insufficiency_reason(min_coverage, every_fault=every_fault):
         raise Refused(
-            f"the receipt is rejected: it covers {receipt.coverage(loaded)}", why=why, todo=rehearsal_advice(loaded)
+            f"the receipt is rejected: it covers {receipt.describe_coverage(loaded)}",
+            why=why,
+            todo=rehearsal_advice(loaded),
         )
     if warning := receipt.omitted_faults_warning(loaded):
-        say(f"warning: {warning}")
+        notify(f"warning: {warning}")
     return loaded
 
 
-def rehearsal_advice(found: receipt.Receipt) -> str:
-    """Return advice on how to rehearse again, because the rehearsal receipt ``found`` is not sufficient."""
-    limits = ["--time-budget", "--runs"] * bool(found.partial) + ["--faults"] * bool(found.omitted_faults)
+def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
+    """Return advice on how to rehearse again, because the rehearsal receipt ``rehearsal_receipt`` is not sufficient."""
+    limits = ["--time-budget", "--runs"] * bool(rehearsal_receipt.incomplete_reason) + ["--faults"] * bool(
+        rehearsal_receipt.omitted_faults
+    )
     return receipt.REHEARSE_AGAIN + (f", and without {' or '.join(limits)}" if limits else "")

@@ -67,7 +67,7 @@ def _attempt(
         reason = f"an earlier run completed this change, and node {request.node} no longer exists"
     else:
         try:
-            outcome = locked.run_plan(request, patience=SETTLE_TIMEOUT if unfinished is not None else 0.0)
+            outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT if unfinished is not None else 0.0)
         except NothingToDo as done:
             reason = done.seen
         else:

@@ -92,7 +92,7 @@ def repair(view: ClusterView, name: str) -> Plan:
     :class:`NothingToDo` if both databases are healthy on that node.
     """
     node = lookup.find_node(view, name)
-    damaged = assess_damage(view, node).all
+    damaged = assess_damage(view, node).databases
     if not damaged:
         raise NothingToDo(f"both servers on {name} are healthy members and need no repair", todo="ovnswap status")
     plan_steps: list[Step] = []

@@ -105,7 +105,7 @@ def _build_validated_plan(view: ClusterView, old: Node | None, new: Node | None,
     """Build the plan, and add its notes and preflight checks."""
     reconciled = _find_inconsistent_hosts(view, old, options.looked) if options.mend else frozenset()
     plan = _add_external_notes(view, _build_change_plan(view, old, new, options, reconciled))
-    plan = validate_plan(view, plan, options.looked, forgotten=options.forgotten, mended=reconciled)
+    plan = validate_plan(view, plan, options.looked, deletes_node=options.forgotten, reconciled_hosts=reconciled)
     if {check.id for check in plan.refusals} > {NO_ORDER}:  # The other refusals explain why no order exists.
         plan = replace(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))
     return plan
@@ -146,7 +146,7 @@ def _add_external_notes(view: ClusterView, plan: Plan) -> Plan:
     node_ips_values = [step.value for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
     if not node_ips_values:
         return plan
-    notes = [gitops.advice(lookup.require_central(view), node_ips_values[-1])]
+    notes = [gitops.revert_prevention_advice(lookup.require_central(view), node_ips_values[-1])]
     if plan.old is not None and view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
         notes.append(
             "ovn-central has no clients in this cluster (installMode=controlPlaneOnly). Check the chart values of "
@@ -255,13 +255,13 @@ def _explain_order(view: ClusterView, old: Node | None, new: Node | None, best: 
         why = "adding a member first would only raise the quorum" if new else "its pod would block the rollout"
         return f"{'remove' if new else 'kick'} first, because {old.name} is down in at least one database and {why}"
     # Count at least one remaining member. Removing the only member is refused.
-    voters = max(best.change.after.bit_count(), 1) + 1
+    voters = max(best.change.target_members.bit_count(), 1) + 1
     tolerance, reduced_tolerance = margin(voters, voters), margin(voters - 1, voters - 1)
     tolerated = f"{voters} servers tolerate {tolerance} failure{'s' * (tolerance != 1)}"
     commands = [
         step.command for step in best.order.steps if step.command.verb in (CommandKind.KICK_SB, CommandKind.ROLL)
     ]
-    others = [verb for verb, node in commands if verb is CommandKind.KICK_SB or best.change.after >> node & 1]
+    others = [verb for verb, node in commands if verb is CommandKind.KICK_SB or best.change.target_members >> node & 1]
     if others[-1:] != [CommandKind.ROLL]:
         when = (
             "the other pods have restarted"
@@ -324,9 +324,9 @@ def _run_checks(
     yield from plan_checks.check_first_address(
         view, next((addresses for addresses in node_ips_values if addresses != view.node_ips), after)
     )
-    yield from plan_checks.check_version(view, kick_first=not best.change.deletes)
+    yield from plan_checks.check_version(view, kick_first=not best.change.leader_deletes_database)
     yield from plan_checks.check_drift(view)
-    if not best.order.steps and not best.change.is_done(best.change.first):
+    if not best.order.steps and not best.change.is_done(best.change.initial_state):
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state")
 

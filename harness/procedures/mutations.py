@@ -142,9 +142,9 @@ _MUTATORS_BY_KIND: dict[str, Callable[[Step, OtherNode], list[Step]]] = {
     "reversed": _mutate_addresses(lambda addresses: addresses[::-1]),
     "one-address-less": _mutate_addresses(lambda addresses: addresses[:-1]),
 }
-LATER = "later"
+SWAP_WITH_NEXT = "later"
 """The mutation that swaps a step with the next step."""
-KINDS = (*_MUTATORS_BY_KIND, LATER)
+MUTATION_KINDS = (*_MUTATORS_BY_KIND, SWAP_WITH_NEXT)
 
 _MUTATION_PATTERN = re.compile(r"(?P<kind>[a-z-]+) (?P<step>.+)")
 
@@ -164,16 +164,16 @@ def make_step_keys(plan: Plan) -> tuple[str, ...]:
 
 def list_mutations(plan: Plan, view: ClusterView) -> Iterator[str]:
     """Yield every mutation that changes ``plan``, as a string such as ``drop Remove(nb, 172.18.0.5)``."""
-    other = find_bystander(plan, view)
+    other = find_uninvolved_node(plan, view)
     for key, step in zip(make_step_keys(plan), plan.steps, strict=True):
         for kind, change in _MUTATORS_BY_KIND.items():
             if change(step, other) != [step] and not (step.read_only and kind in ("twice", "unchecked")):
                 yield f"{kind} {key}"
         if step is not plan.steps[-1]:
-            yield f"{LATER} {key}"
+            yield f"{SWAP_WITH_NEXT} {key}"
 
 
-def find_bystander(plan: Plan, view: ClusterView) -> OtherNode:
+def find_uninvolved_node(plan: Plan, view: ClusterView) -> OtherNode:
     """Return a labeled node that the plan neither adds nor removes, for mutations that target the wrong node."""
     targets = {target.node for target in (plan.old, plan.new) if target is not None}
     other = next((node for node in view.labelled() if node.name not in targets), None)
@@ -186,20 +186,22 @@ def apply_mutation(plan: Plan, mutation: str, view: ClusterView) -> Plan:
     Raise :class:`BadInput` if ``mutation`` is not a valid mutation.
     """
     match = _MUTATION_PATTERN.fullmatch(mutation)
-    if match is None or match["kind"] not in KINDS:
+    if match is None or match["kind"] not in MUTATION_KINDS:
         raise BadInput(
             f"invalid mutation {mutation!r}",
-            todo=f"use the form KIND STEP(...), where KIND is one of {', '.join(KINDS)}",
+            todo=f"use the form KIND STEP(...), where KIND is one of {', '.join(MUTATION_KINDS)}",
         )
     names = make_step_keys(plan)
     if match["step"] not in names:
         return plan
     index = names.index(match["step"])
     plan_steps = list(plan.steps)
-    if match["kind"] == LATER:
+    if match["kind"] == SWAP_WITH_NEXT:
         plan_steps[index : index + 2] = plan_steps[index : index + 2][::-1]
     else:
-        plan_steps[index : index + 1] = _MUTATORS_BY_KIND[match["kind"]](plan_steps[index], find_bystander(plan, view))
+        plan_steps[index : index + 1] = _MUTATORS_BY_KIND[match["kind"]](
+            plan_steps[index], find_uninvolved_node(plan, view)
+        )
     return replace(plan, steps=tuple(plan_steps))
 
 
@@ -213,10 +215,10 @@ def map_step_positions(plan: Plan, mutation: str, view: ClusterView) -> tuple[ra
     if key not in names:
         return tuple(numbers)
     index = names.index(key)
-    if kind == LATER:
+    if kind == SWAP_WITH_NEXT:
         numbers[index : index + 2] = numbers[index : index + 2][::-1]
         return tuple(numbers)
-    count = len(_MUTATORS_BY_KIND[kind](plan.steps[index], find_bystander(plan, view)))
+    count = len(_MUTATORS_BY_KIND[kind](plan.steps[index], find_uninvolved_node(plan, view)))
     rest = (range(n + count - 1, n + count) for n in range(index + 1, len(plan.steps)))
     return (*numbers[:index], range(index, index + count), *rest)
 

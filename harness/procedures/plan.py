@@ -153,7 +153,7 @@ class Plan:
         }
         keeps_tolerance = (all(row.after[name] >= margin for name, margin in minimum.items()) for row in rows)
         unlisted, apart = self._find_unlisted_members(view), self._can_split_leaders(view)
-        safe = compute_safe_points(self.steps, unlisted, apart=apart)
+        safe = compute_safe_points(self.steps, unlisted, can_split_leaders=apart)
         return (
             not (unlisted or apart),
             *(is_safe and is_tolerant for is_safe, is_tolerant in zip(safe, keeps_tolerance, strict=True)),
@@ -245,7 +245,7 @@ def find_members_unknown_to_clients(view: ClusterView) -> frozenset[str]:
 
 
 def compute_safe_points(
-    steps: Sequence[Step], unknown: Collection[str] = (), *, apart: bool = False
+    steps: Sequence[Step], unknown: Collection[str] = (), *, can_split_leaders: bool = False
 ) -> tuple[bool, ...]:
     """Return whether it is safe to stop after each step.
 
@@ -253,7 +253,8 @@ def compute_safe_points(
 
     * ovn-central is stopped.
     * A write client does not list one of the voters. ``unknown`` contains the voters that are unlisted at the start.
-    * The new node votes and the old node is not yet removed. ``apart`` means that this is true at the start. If each
+    * The new node votes and the old node is not yet removed. ``can_split_leaders`` means that this is true at the
+    start. If each
       node led one database, no ovn-northd could reach both leaders. Only an active run prevents that.
     """
     client_addresses = {step.workload: frozenset[str]() for step in steps if _updates_write_client(step)}
@@ -267,8 +268,10 @@ def compute_safe_points(
             client_addresses[step.workload] = frozenset(step.addresses)
         elif isinstance(step, RollNextPod) and step.newcomer:
             voters.add(step.newcomer)
-            apart = True
-        are_voters_listed = all(map(voters.issubset, client_addresses.values())) and not (apart and number < last_kick)
+            can_split_leaders = True
+        are_voters_listed = all(map(voters.issubset, client_addresses.values())) and not (
+            can_split_leaders and number < last_kick
+        )
         safe = (
             not stopped and are_voters_listed and step.safe_point and (not step.read_only or not results or results[-1])
         )

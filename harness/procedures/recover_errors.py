@@ -55,27 +55,31 @@ def request_node_files(view: ClusterView, nodes: Iterable[str], command_line: st
 
 
 def explain_missing_copy(
-    view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...], look: FileInspector, typed: str = "recover"
+    view: ClusterView,
+    missing: Sequence[Database],
+    lost_nodes: tuple[str, ...],
+    inspect_files: FileInspector,
+    command_line: str = "recover",
 ) -> BadInput:
     """Return the error for databases that have no known copy, with the most specific advice available.
 
     Args:
         missing: The databases without a copy.
-        gone: The nodes or addresses that the operator declares permanently lost.
-        typed: The subcommand and its options, for use in advice.
+        lost_nodes: The nodes or addresses that the operator declares permanently lost.
+        command_line: The subcommand and its options, for use in advice.
     """
     names = _join_with_and(missing)
     problem = f"no copy of {names} found on any reachable node"
-    if restore_advice := _advise_restoring_copies(view, look):
+    if restore_advice := _advise_restoring_copies(view, inspect_files):
         return BadInput(problem, todo=tag(restore_advice, Advice.NO_COPY))
     ready = [node for node in candidate_nodes(view) if node.ready]
-    uninspected = [node for node in ready if not _is_known(look, node, missing)]
-    if waiting := [node.name for node in uninspected if not {node.name, node.address}.intersection(gone)]:
-        return explain_uninspected_files(view, missing, waiting, typed)
+    uninspected = [node for node in ready if not _is_known(inspect_files, node, missing)]
+    if waiting := [node.name for node in uninspected if not {node.name, node.address}.intersection(lost_nodes)]:
+        return explain_uninspected_files(view, missing, waiting, command_line)
     if uninspected:
         named = " ".join(
             f"--gone {name}"
-            for name in gone
+            for name in lost_nodes
             if name in {identifier for other in uninspected for identifier in (other.name, other.address)}
         )
         seen = (
@@ -98,12 +102,12 @@ def explain_missing_copy(
         for host, node in nodes_by_host.items()
         if not (node and node.ready)
     }
-    if unreachable := [name for host, name in down.items() if not {host, name}.intersection(gone)]:
+    if unreachable := [name for host, name in down.items() if not {host, name}.intersection(lost_nodes)]:
         lost = " ".join(f"--gone {name}" for name in unreachable)
         todo = (
             f"start {_join_with_and(unreachable)}, then rerun this command; "
             "if the data there is permanently lost: ovnswap apply "
-            f"{typed} {lost}"
+            f"{command_line} {lost}"
         )
         return BadInput(problem, why=f"{_join_with_and(unreachable)} may have a copy", todo=todo)
     labelled = [node for node in ready if node in view.labelled()]
@@ -112,14 +116,16 @@ def explain_missing_copy(
         if newest := next((copy for copy in view.backups if copy.database is database), None):
             backup += f"; the latest backup of {database} is {clean(newest.name)}, written {newest.written}"
     empty = "bootstrap empty databases" if len(missing) > 1 else f"bootstrap an empty {names}"
-    unread = [(node, database) for node in ready for database in missing if _is_unread(view, node, database, look)]
+    unread = [
+        (node, database) for node in ready for database in missing if _is_unread(view, node, database, inspect_files)
+    ]
     if not unread:
         former = "a former member may still have files; use --copy NODE to check it"
         return BadInput(problem, why=former, todo=tag(f"{empty}: {backup}", Advice.NO_COPY))
     commands = "; ".join(
         format_container_command(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}")
         for node, db in unread
-        if not view.from_input and db.file not in _list_damaged_files(look, node)
+        if not view.from_input and db.file not in _list_damaged_files(inspect_files, node)
     )
     todo = f"check the files: {commands}; if they cannot be repaired, " * bool(commands) + f"{empty}: {backup}"
     return BadInput(
@@ -166,19 +172,19 @@ def _is_known(read_files: FileInspector, node: Node, databases: Sequence[Databas
 
 
 def explain_uninspected_files(
-    view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str
+    view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], command_line: str
 ) -> BadInput:
     """Return an error that requests information about nodes with uninspected files and unresponsive servers."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
     was_queried = all(view.report(database, str(pod.node)) is not None for database in missing for pod in pods)
     if view.from_input and (was_queried or any(any(view.statuses(database)) for database in missing)):
         seen = f"the input does not show the content of the database files on {_join_with_and(nodes)}"
-        return BadInput(seen, why="no running server reports it", todo=request_node_files(view, nodes, typed))
+        return BadInput(seen, why="no running server reports it", todo=request_node_files(view, nodes, command_line))
     if not (pods and missing and view.unknown):  # More command output can only be added to pasted input.
         return BadInput(
             f"the database files on {_join_with_and(nodes)} have not been inspected",
             why="reading them requires a helper pod, and planning does not create pods",
-            todo=recommend_apply(typed),
+            todo=recommend_apply(command_line),
         )
     commands = [
         f"until {lines.query_status(view, pod.name, database)}; do sleep 2; done"
@@ -190,7 +196,7 @@ def explain_uninspected_files(
     return BadInput(
         f"the input has no {_join_with_and(missing)} status from {' or '.join(str(pod.node) for pod in pods)}",
         why="the status shows how recent that copy is; without quorum, the servers restart repeatedly",
-        todo=recommend_apply(typed, after=f"; without cluster access, {todo}") if was_queried else todo,
+        todo=recommend_apply(command_line, after=f"; without cluster access, {todo}") if was_queried else todo,
     )
 
 

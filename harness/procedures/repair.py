@@ -65,16 +65,18 @@ from harness.util.phrases import join_names
 class MemberDamage:
     """The databases that need repair on a node.
 
-    ``anew`` lists those whose server must rejoin with a new file. ``ghosts`` lists those that only have a stale server
-    ID for the node.
+    ``needs_rejoin`` lists those whose server must rejoin with a new file. ``with_stale_member`` lists those that only
+    have a stale server ID for the node.
     """
 
-    anew: tuple[Database, ...]
-    ghosts: tuple[Database, ...]
+    needs_rejoin: tuple[Database, ...]
+    with_stale_member: tuple[Database, ...]
 
     @property
-    def all(self) -> tuple[Database, ...]:
-        return tuple(database for database in DATABASES if database in self.anew or database in self.ghosts)
+    def databases(self) -> tuple[Database, ...]:
+        return tuple(
+            database for database in DATABASES if database in self.needs_rejoin or database in self.with_stale_member
+        )
 
 
 def assess_damage(view: ClusterView, node: Node) -> MemberDamage:
@@ -90,15 +92,15 @@ def assess_damage(view: ClusterView, node: Node) -> MemberDamage:
 def repair(
     view: ClusterView,
     name: str,
-    look: FileInspector = lambda _node: None,
+    inspect_files: FileInspector = lambda _node: None,
     *,
-    mend: bool = False,
+    reconcile: bool = False,
     accept_stall: bool = False,
 ) -> Plan:
     """Return a plan that repairs the member on the node ``name``.
 
     Args:
-        mend: Whether other members may also be unhealthy, provided that every step keeps quorum.
+        reconcile: Whether other members may also be unhealthy, provided that every step keeps quorum.
         accept_stall: Whether ovn-central may be stopped if the other database needs this node for quorum.
 
     Raise :class:`NothingToDo` if both servers on the node are healthy. Raise :class:`BadInput` if the node does not
@@ -109,28 +111,32 @@ def repair(
     has_leaders = all(view.leader(database) is not None for database in DATABASES)
     monitor = view.workload(MONITOR)
     # An interrupted repair left the monitor scaled to 0.
-    if has_leaders and not damage.all and monitor is not None and not monitor.replicas:
+    if has_leaders and not damage.databases and monitor is not None and not monitor.replicas:
         remaining_steps = (AwaitVoter(node.name, node.address), ScaleMonitor(monitor.saved.get(REPLICAS, 1)))
         order = f"both servers on {name} are healthy, so only start {MONITOR} again"
         return Plan(ProcedureName.GUARDED, PlanVerb.REPAIR, None, lookup.to_target(node), remaining_steps, order)
-    if has_leaders and not damage.all:
+    if has_leaders and not damage.databases:
         todo = "run ovnswap status to check the other members"
         raise NothingToDo(f"both servers on {name} are healthy members and need no repair", todo=todo)
     is_outside = node.address not in view.node_ips if view.knows(Fact.NODE_IPS) else node not in view.labelled()
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is not an ovn-central member", todo=f"ovnswap plan add {name}")
-    files = inspect_nodes(view, look, node.name)
+    files = inspect_nodes(view, inspect_files, node.name)
     # A stale server ID can be kicked even if other hosts also have stale IDs.
-    others = {host for db in DATABASES for host in health.duplicate_hosts(view, db)} if not damage.anew else set()
-    down = tuple(sorted((_find_unhealthy_hosts(view, files) if mend else others) - {node.address}))
+    others = (
+        {host for db in DATABASES for host in health.duplicate_hosts(view, db)} if not damage.needs_rejoin else set()
+    )
+    down = tuple(sorted((_find_unhealthy_hosts(view, files) if reconcile else others) - {node.address}))
     stalled = tuple(
-        db for db in DATABASES if accept_stall and damage.anew and not down and _would_stall(view, db, node, damage)
+        db
+        for db in DATABASES
+        if accept_stall and damage.needs_rejoin and not down and _would_stall(view, db, node, damage)
     )
     checks = [
         Check("Q-ROLL", WARN, f"{database} has no quorum without {name}", "writes stall while ovn-central restarts")
         for database in stalled
     ]
-    if mend and down:
+    if reconcile and down:
         unrepaired = f"this plan does not repair {', '.join(map(view.name_at, down))}"
         checks.append(
             Check(
@@ -150,15 +156,15 @@ def repair(
     )
     checks += [check for check in _run_checks(view, node, damage, files, down) if not _is_stall(check, stalled)]
     checks += _check_node(view, node, plan)
-    checks += check_readable(view, files, node, damage.anew)
-    if damage.anew and not stalled:  # A repair that stops ovn-central moves this node to the end of NODE_IPS.
+    checks += check_readable(view, files, node, damage.needs_rejoin)
+    if damage.needs_rejoin and not stalled:  # A repair that stops ovn-central moves this node to the end of NODE_IPS.
         checks += check_leader_lookup(view, (node.address,))
     if not stalled and all(check.verdict != REFUSED for check in checks):
         checks += check_quorum_forecast(plan.forecast(view))
     return replace(plan, checks=tuple(checks))
 
 
-def plan_kick_only(view: ClusterView, name: str, look: FileInspector) -> Plan | None:
+def plan_kick_only(view: ClusterView, name: str, inspect_files: FileInspector) -> Plan | None:
     """Return a plan that only kicks ``name``, as the first part of its removal, or None if that is not needed.
 
     This applies if the node is down, and either another member is also down or the node has several server IDs. A
@@ -170,7 +176,7 @@ def plan_kick_only(view: ClusterView, name: str, look: FileInspector) -> Plan | 
     has_several_ids = any(node.address in health.duplicate_hosts(view, database) for database in DATABASES)
     if node.address not in dead or (len(dead) == 1 and not has_several_ids):
         return None
-    files = inspect_nodes(view, look)
+    files = inspect_nodes(view, inspect_files)
     down = tuple(sorted((dead | _find_unhealthy_hosts(view, files)) - {node.address}))
     names = join_names(map(view.name_at, sorted(dead - {node.address})))
     kicks = (RemoveStale(database, node.name, node.address, down) for database in DATABASES)
@@ -212,8 +218,13 @@ def _would_stall(view: ClusterView, database: Database, node: Node, damage: Memb
     # This host becomes the first in NODE_IPS. It must be running, or it might bootstrap a cluster for lack of a file.
     first = next((host for host in view.node_ips if host != node.address), "")
     # An unresponsive member may just be down.
-    is_kicked = not any(find_stale_entries(view, db, node.address) for db in damage.all)
-    return database not in damage.all and is_kicked and is_needed_for_quorum(view, database, node) and first in others
+    is_kicked = not any(find_stale_entries(view, db, node.address) for db in damage.databases)
+    return (
+        database not in damage.databases
+        and is_kicked
+        and is_needed_for_quorum(view, database, node)
+        and first in others
+    )
 
 
 def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:
@@ -231,14 +242,14 @@ def _build_steps(
     files: Files,
 ) -> Iterator[Step]:
     name, host, (key, value) = node.name, node.address, view.label
-    members = [database for database in damage.all if find_stale_entries(view, database, host)]
-    foreign = [database for database in damage.anew if _is_in_other_cluster(view, database, node)]
+    members = [database for database in damage.databases if find_stale_entries(view, database, host)]
+    foreign = [database for database in damage.needs_rejoin if _is_in_other_cluster(view, database, node)]
     statuses = {database: dict(view.statuses(database)).get(name) for database in DATABASES}
     damaged = [db for db, status in statuses.items() if status is not None and status.storage not in (None, "ok")]
     monitor, replicas = view.workload(MONITOR), _original_monitor_replicas(view)
     if stops_monitor := bool(damaged) and may_have_monitor(view) and replicas > 0:
         yield ScaleMonitor(0)
-    if unresponsive := tuple(db for db in damage.anew if db in members and db not in (*foreign, *damaged)):
+    if unresponsive := tuple(db for db in damage.needs_rejoin if db in members and db not in (*foreign, *damaged)):
         yield AwaitReturn(name, host, _to_names(unresponsive))
     file_names = files[name].names if name in files else None
     yield from (Backup(database, name) for database in foreign if file_names is None or database.file in file_names)
@@ -253,17 +264,17 @@ def _build_steps(
         hosts = (*(address for address in view.node_ips if address != host), host)
         yield from (StopCentral((), ()), *build_node_ips_steps(view, hosts))
     yield from (
-        (SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in damage.anew
+        (SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in damage.needs_rejoin
     )
     is_labelled = node in view.labelled()
     # A server that was already kicked needs no pod until now.
-    if stops_server or (not is_labelled and {*damage.anew} - {*members}):
+    if stops_server or (not is_labelled and {*damage.needs_rejoin} - {*members}):
         yield Label(name, key, value)
     if stalled:
         yield Scale(CENTRAL, len(hosts))
         yield from (RemoveStale(db, name, host) for db in stalled if host in health.duplicate_hosts(view, db))
-    elif damage.anew and not stops_server and (is_labelled or view.central_pod(name) is not None):
-        yield RestartPod(name, host, _to_names(damage.anew), down)
+    elif damage.needs_rejoin and not stops_server and (is_labelled or view.central_pod(name) is not None):
+        yield RestartPod(name, host, _to_names(damage.needs_rejoin), down)
     yield AwaitVoter(name, host, down)
     if stops_monitor or (
         monitor is not None and monitor.replicas != replicas
@@ -296,7 +307,7 @@ def _is_in_other_cluster(view: ClusterView, database: Database, node: Node) -> b
 
     In both cases, clients may have written to it.
     """
-    if node.name in dict(health.rivals(view, database)):
+    if node.name in dict(health.rival_leaders(view, database)):
         return True
     status = dict(view.statuses(database)).get(node.name)
     return status is not None and health.is_foreign(view, database, status) and not health.is_joining(status)
@@ -307,9 +318,9 @@ def _to_names(databases: tuple[Database, ...]) -> tuple[str, ...]:
 
 
 def _explain_order(node: Node, damage: MemberDamage) -> str:
-    if not damage.anew:
+    if not damage.needs_rejoin:
         return f"the servers on {node.name} are healthy, so only remove their stale server IDs"
-    names = " and ".join(map(str, damage.anew))
+    names = " and ".join(map(str, damage.needs_rejoin))
     return f"rebuild {names} on {node.name} from the other members; nothing else changes"
 
 
@@ -317,11 +328,11 @@ def _find_unread_databases(view: ClusterView, node: Node, damage: MemberDamage, 
     """Return the databases to repair that do not list ``node`` as a member and whose copy on ``node`` was not
     inspected.
     """
-    if node.name in files and all(files[node.name].is_known(database) for database in damage.anew):
+    if node.name in files and all(files[node.name].is_known(database) for database in damage.needs_rejoin):
         return []
     return [
         db
-        for db in damage.anew
+        for db in damage.needs_rejoin
         if node.name not in dict(view.statuses(db)) and not find_stale_entries(view, db, node.address)
     ]
 
@@ -329,14 +340,16 @@ def _find_unread_databases(view: ClusterView, node: Node, damage: MemberDamage, 
 def _build_notes(view: ClusterView, node: Node, damage: MemberDamage, files: Files) -> tuple[str, ...]:
     copies = {copy.database: copy for copy in all_copies(view, files) if copy.node == node.name and not copy.is_kept}
     notes = []
-    if foreign := [copy for db, copy in copies.items() if db in damage.anew and _is_in_other_cluster(view, db, node)]:
+    if foreign := [
+        copy for db, copy in copies.items() if db in damage.needs_rejoin and _is_in_other_cluster(view, db, node)
+    ]:
         names = " and ".join(str(copy.database) for copy in foreign)
         notes.append(
             f"the {names} data on this node belongs to a different cluster. Writes to that cluster will remain only "
             "in its backup and the old files (apply reports the row count). Afterwards, restart kube-ovn-controller "
             "to resynchronize from Kubernetes"
         )
-    if any(_is_in_other_cluster(view, db, node) for db in damage.anew) and not _has_dedicated_label(view):
+    if any(_is_in_other_cluster(view, db, node) for db in damage.needs_rejoin) and not _has_dedicated_label(view):
         # Compaction writes a new file to the database path, even after the old file was renamed.
         compaction = "This release compacts regularly, so" if always_compacts(view.versions.kube_ovn) else ""
         notes.append(
@@ -350,7 +363,7 @@ def _build_notes(view: ClusterView, node: Node, damage: MemberDamage, files: Fil
             f"other members lack. Note that {kept}. Keep them. If data is missing, run ovnswap plan recover --copy "
             "NODE/FILE"
         )
-    elif damage.anew:
+    elif damage.needs_rejoin:
         notes.append(f"{kept}; delete them once the cluster is healthy")
     return tuple(notes)
 
@@ -365,7 +378,7 @@ def _run_checks(
         for check in plan_checks.check_raft_health(view, ignore=ignored)
         if not ignored.issuperset(check.hosts or ("",))
     ]
-    for database in damage.anew:  # Ignore a leader that is only busy with a failing attempt to add this server.
+    for database in damage.needs_rejoin:  # Ignore a leader that is only busy with a failing attempt to add this server.
         if check_other_members(view, database, node.address, down) is None:
             checks = [
                 check
@@ -384,15 +397,15 @@ def _run_checks(
         checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} {COMPARES_FILES}"))
     # Evaluate Q-STRICT by server ID instead of by host, because a stale member shares its address with a live server.
     strict = []
-    for database in damage.all:
+    for database in damage.databases:
         stale = find_stale_entries(view, database, node.address)
         if stale and (problem := check_removal_keeps_quorum(view, database, stale)) is not None:
             strict.append(Check("Q-STRICT", REFUSED, problem.seen, problem.why, databases=(database.value,)))
     checks += strict or [Check("Q-STRICT", OK, "the other members have quorum without this node")]
     checks += plan_checks.check_version(
-        view, kick_first=any(find_stale_entries(view, db, node.address) for db in damage.all)
+        view, kick_first=any(find_stale_entries(view, db, node.address) for db in damage.databases)
     )
-    checks += tls.tls_switched.detect(view) if damage.anew else []
+    checks += tls.tls_switched.detect(view) if damage.needs_rejoin else []
     known = {(check.id, check.seen) for check in checks}
     others = diagnosis.blocking_findings(view, (node.address,), files)
     checks += [
@@ -401,7 +414,7 @@ def _run_checks(
         if (finding.check.id, finding.check.seen) not in known
         and (
             not ignored.issuperset(finding.check.hosts or ("",))
-            or finding.condition is non_members.last_copy
+            or finding.condition is non_members.detect_last_copy
             or (finding.check.forbids_all and finding.check.hosts != (node.address,))
         )
     ]

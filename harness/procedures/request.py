@@ -209,7 +209,7 @@ def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files:
     if request.verb == PlanVerb.RESTORE:
         return restore(view, request.node, request.spare)
     if request.verb == PlanVerb.REPAIR:
-        return repair(view, request.node, read_files, mend=request.mend, accept_stall=request.accept_stall)
+        return repair(view, request.node, read_files, reconcile=request.mend, accept_stall=request.accept_stall)
     if request.verb == PlanVerb.REMOVE and request.mend and (kick := plan_kick_only(view, request.node, read_files)):
         return kick
     options = _build_guarded_options(request, view, read_files)

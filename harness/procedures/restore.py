@@ -44,7 +44,7 @@ def restore(view: ClusterView, file: str, database: str = "") -> Plan:
         RestoreBackup(target_database, path, digest),
         AwaitInOrder(),
     )
-    age = format_duration(int((datetime.now().astimezone() - backup.written).total_seconds()) * 1000)
+    age = format_duration(int((datetime.now().astimezone() - backup.modified_at).total_seconds()) * 1000)
     restart = f"kubectl rollout restart deployment/kube-ovn-controller -n {view.namespace}"
     notes = (
         (

@@ -33,9 +33,9 @@ from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import RehearsalTally, cells
+from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
 from harness.rehearsal.worker_pool import WorkerKilled
-from harness.util.signals import Halted, StopFlag, breakable
+from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.tagged_text import keep_tags
 
 MAX_TRACED_FAILURES = 5
@@ -75,23 +75,23 @@ class ReplayArguments:
 
     Attributes:
         subject: ``remove NODE``, for example, or the name of a plan file.
-        froms: The files passed to ``--from``.
+        cluster_files: The files passed to ``--from``.
         node_ips: The value of ``--node-ips``.
         node: The node that a runbook operates on.
         verb: The operation to rehearse, such as ``remove``, if the runbook describes several.
-        own: Whether a runbook runs on the cluster that it was written for, which requires no options.
+        uses_original_cluster: Whether a runbook runs on the cluster that it was written for, which requires no options.
         arguments: The arguments of the rehearsed program.
-        typed: The complete command line.
+        command_line: The complete command line.
     """
 
     subject: str
-    froms: tuple[str, ...] = ()
+    cluster_files: tuple[str, ...] = ()
     node_ips: str | None = None
     node: str = ""
     verb: str = ""
-    own: bool | None = None
+    uses_original_cluster: bool | None = None
     arguments: tuple[str, ...] = ()
-    typed: str = ""
+    command_line: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,13 +146,13 @@ ProgressCallback = Callable[[RehearsalTally, float], None]
 class ProgressListener:
     """A receiver of progress notifications. This base class ignores them."""
 
-    def say(self, words: str) -> None:
+    def say(self, description: str) -> None:
         """Receive a one-line progress message."""
 
-    def track_runs(self, runs: int, cells: int) -> AbstractContextManager[ProgressCallback]:
+    def track_runs(self, runs: int, fault_step_combinations: int) -> AbstractContextManager[ProgressCallback]:
         """Return a context manager that provides the callback to invoke after each of ``runs`` runs.
 
-        ``cells`` is the number of (step, fault type) combinations to test.
+        ``fault_step_combinations`` is the number of (step, fault type) combinations to test.
         """
         return nullcontext(lambda tally, seconds: None)
 
@@ -162,33 +162,33 @@ class RehearsalRequest:
     """The options of a rehearsal.
 
     Attributes:
-        named: Whether the user selected ``troubles`` by name.
+        has_explicit_faults: Whether the user selected ``faults`` by name.
         plan: A saved plan that the lab's plan must match.
         budget: The time budget in seconds.
         schedules: How many random variations of delays and event order to try for each set of faults.
-        pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIRS`, or "" for single faults.
+        pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIR_STRATEGIES`, or "" for single faults.
         pool: An executor that runs the cases instead of local worker processes.
     """
 
     case: Case
     words: ReplayArguments
-    where: str
+    lab_description: str
     backend: str
-    troubles: tuple[NamedFault, ...]
-    named: bool
+    faults: tuple[NamedFault, ...]
+    has_explicit_faults: bool
     plan: Plan | None = None
     runs: int | None = None
     budget: float | None = None
     jobs: int | None = None
     schedules: int = 1
     pairs: str = ""
-    began: float = field(default_factory=time.monotonic)
+    started_at: float = field(default_factory=time.monotonic)
     """The start time of the command on the monotonic clock. The time budget is measured from it."""
     pool: Executor | None = None
 
     def deadline(self, share: float) -> float | None:
         """Return the monotonic time at which fraction ``share`` of the budget is spent, or None without a budget."""
-        return None if self.budget is None else self.began + self.budget * share
+        return None if self.budget is None else self.started_at + self.budget * share
 
     @property
     def workers(self) -> int:
@@ -197,41 +197,43 @@ class RehearsalRequest:
 
 @dataclass(frozen=True, slots=True)
 class RehearsalCases:
-    """The cases of a rehearsal. ``each`` may be lazy, because ``total`` cases may not fit in memory.
+    """The cases of a rehearsal. ``cases`` may be lazy, because ``total`` cases may not fit in memory.
 
-    ``places`` is the number of injection points, and ``troubles`` names the selected faults. ``changing`` holds the
-    titles of the steps that modify the cluster.
+    ``injection_point_count`` is the number of injection points, and ``fault_names`` names the selected faults.
+    ``mutating_steps`` holds the titles of the steps that modify the cluster.
     """
 
-    each: Iterable[Case]
+    cases: Iterable[Case]
     total: int
-    cells: int
-    places: int
-    troubles: tuple[str, ...]
-    changing: Mapping[int, str]
+    fault_step_combinations: int
+    injection_point_count: int
+    fault_names: tuple[str, ...]
+    mutating_steps: Mapping[int, str]
     estimate: Estimate = field(default=Estimate(0.0, 1))
 
     @classmethod
-    def build(cls, asked: RehearsalRequest, surveyed: Sequence[InjectionPoint]) -> RehearsalCases:
-        """List the runs for the request ``asked``, each with one fault or a pair of faults.
+    def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
+        """List the runs for the request ``request``, each with one fault or a pair of faults.
 
         The runs are ordered so that the early ones already cover all steps.
         """
-        case, sources = asked.case, fault_plans.schedules(asked.schedules, asked.case.seed)
-        singles = single_faults.single_faults(case, surveyed, asked.troubles)
-        matrix = len(cells(singles))
-        names = tuple(fault.name for fault in asked.troubles)
-        changing = {point.step: point.title for point in surveyed if point.position is Position.DURING}
-        if asked.pairs == "all":
-            all_pairs = fault_plans.all_pairs(case, surveyed, asked.troubles, sources)
-            return cls(all_pairs, len(all_pairs), matrix, len(surveyed), names, changing)
-        selected = list(fault_plans.pairs(case, surveyed, asked.troubles)) if asked.pairs else singles
+        case, sources = request.case, fault_plans.schedules(request.schedules, request.case.seed)
+        singles = single_faults.single_faults(case, injection_points, request.faults)
+        matrix = len(fault_step_combinations(singles))
+        names = tuple(fault.name for fault in request.faults)
+        changing = {point.step: point.title for point in injection_points if point.position is Position.DURING}
+        if request.pairs == "all":
+            all_pairs = fault_plans.all_pairs(case, injection_points, request.faults, sources)
+            return cls(all_pairs, len(all_pairs), matrix, len(injection_points), names, changing)
+        selected = (
+            list(fault_plans.covering_fault_pairs(case, injection_points, request.faults)) if request.pairs else singles
+        )
         cases = fault_plans.order_in_rounds(list(fault_plans.with_schedules(selected, sources)), changing)
-        return cls(cases, len(cases), matrix, len(surveyed), names, changing)
+        return cls(cases, len(cases), matrix, len(injection_points), names, changing)
 
     def limit(self, runs: int | None) -> RehearsalCases:
         """Return a copy that is limited to the first ``runs`` cases. None means no limit."""
-        return replace(self, each=islice(self.each, runs), total=min(runs or self.total, self.total))
+        return replace(self, cases=islice(self.cases, runs), total=min(runs or self.total, self.total))
 
 
 def rehearse(
@@ -271,16 +273,16 @@ def rehearse(
             raise BadInput(
                 f"{name}={number!r} is invalid", why="it must be positive", todo="omit it to use the default"
             )
-    if pairs not in ("", *fault_plans.PAIRS):
-        raise BadInput(f"pairs={pairs!r} is invalid", todo=f"choose from {fault_plans.PAIRS}")
+    if pairs not in ("", *fault_plans.PAIR_STRATEGIES):
+        raise BadInput(f"pairs={pairs!r} is invalid", todo=f"choose from {fault_plans.PAIR_STRATEGIES}")
     plan_request = request_for_plan(plan)
     request = RehearsalRequest(
         case=Case(plan_request, cluster or ClusterSpec(), seed=seed),
         words=ReplayArguments(plan_request.subject),
-        where="sim",
+        lab_description="sim",
         backend="sim",
-        troubles=tuple(fault_catalogue.get_fault(name) for name in faults or fault_catalogue.FAULTS),
-        named=bool(faults),
+        faults=tuple(fault_catalogue.get_fault(name) for name in faults or fault_catalogue.FAULTS),
+        has_explicit_faults=bool(faults),
         plan=plan,
         runs=runs,
         budget=seconds,
@@ -302,7 +304,7 @@ class _CallbackListener(ProgressListener):
     def __init__(self, show: ProgressCallback) -> None:
         self._show = show
 
-    def track_runs(self, runs: int, cells: int) -> AbstractContextManager[ProgressCallback]:
+    def track_runs(self, runs: int, fault_step_combinations: int) -> AbstractContextManager[ProgressCallback]:
         return nullcontext(self._show)
 
 
@@ -323,13 +325,13 @@ def request_for_plan(plan: Plan) -> PlanRequest:
 # -- Stages, in execution order --
 
 
-def check_plan(asked: RehearsalRequest) -> str:
+def check_plan(request: RehearsalRequest) -> str:
     """Validate the plan to rehearse and return its digest, as printed by ``ovnswap plan``.
 
     Raises :class:`BadInput` in the same cases as ``ovnswap plan``, and :class:`PlanStale` if a saved plan does not
     match the lab.
     """
-    case, saved = asked.case, asked.plan
+    case, saved = request.case, request.plan
     with closing(open_lab(case)) as lab:
         view = lab.view()
         if saved is not None:
@@ -340,7 +342,7 @@ def check_plan(asked: RehearsalRequest) -> str:
             f"the saved plan (digest {saved.digest}) does not match the plan for the lab ({plan.digest})",
             why="it was created for a different cluster or cluster state",
             todo="create the plan again from the files that you passed to --from"
-            if asked.words.froms
+            if request.words.cluster_files
             else "use --from FILE to model the lab on that cluster, and --kubernetes and --kube-ovn for its versions",
         )
     if plan.refusals:
@@ -367,9 +369,9 @@ def _check_baseline(case: Case) -> None:
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
 
 
-def check_targets(saved: Plan, view: ClusterView) -> None:
+def check_targets(saved_plan: Plan, view: ClusterView) -> None:
     """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab."""
-    for target in (saved.old, saved.new):
+    for target in (saved_plan.old, saved_plan.new):
         if target is not None and target.describe_mismatch(view):
             raise PlanStale(
                 f"the plan is for {target.node} at {target.address}, which is not in the lab",
@@ -378,58 +380,60 @@ def check_targets(saved: Plan, view: ClusterView) -> None:
             )
 
 
-def prepare_cases(asked: RehearsalRequest, watcher: ProgressListener) -> RehearsalCases:
+def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> RehearsalCases:
     """Find the procedure's injection points and build the cases.
 
     Raises :class:`BadInput` if the lab does not support a requested fault, or if running all pairs would take too long.
     """
-    if asked.backend != "sim":
-        asked = replace(asked, troubles=supported_faults(asked, watcher))
+    if request.backend != "sim":
+        request = replace(request, faults=supported_faults(request, listener))
     started = time.process_time()
-    cases = RehearsalCases.build(asked, single_faults.find_injection_points(asked.case))
-    cases = replace(cases, estimate=_estimate(asked, cases, time.process_time() - started))
-    if asked.backend != "sim":
-        translated = translate_to_backend(asked.case, asked.backend).wanted
-        cases = replace(cases, each=(replace(case, wanted=translated) for case in cases.each))
-    if asked.pairs == "all" and asked.backend == "sim":
-        _check_limit(asked, cases)
+    cases = RehearsalCases.build(request, single_faults.find_injection_points(request.case))
+    cases = replace(cases, estimate=_estimate(request, cases, time.process_time() - started))
+    if request.backend != "sim":
+        translated = translate_to_backend(request.case, request.backend).wanted
+        cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))
+    if request.pairs == "all" and request.backend == "sim":
+        _check_limit(request, cases)
     return cases
 
 
 def run_rehearsal(
-    asked: RehearsalRequest, digest: str, cases: RehearsalCases, stop: StopFlag, watcher: ProgressListener
+    request: RehearsalRequest, digest: str, cases: RehearsalCases, stop: StopFlag, listener: ProgressListener
 ) -> Rehearsal:
     """Run the cases, repeat a sample to check determinism, and shrink the failures. ``stop`` can end any stage."""
     tally, sample, start = RehearsalTally(), determinism.RerunSample(), time.monotonic()
-    stop.set_deadline(asked.deadline(RUNS_END_FRACTION))
-    stopped = _run_cases(asked, cases.limit(asked.runs), tally, sample, stop, watcher)
-    if not stopped and asked.runs and asked.runs < cases.total:
-        stopped = f"--runs {asked.runs}"
+    stop.set_deadline(request.deadline(RUNS_END_FRACTION))
+    stopped = _run_cases(request, cases.limit(request.runs), tally, sample, stop, listener)
+    if not stopped and request.runs and request.runs < cases.total:
+        stopped = f"--runs {request.runs}"
     repeated = DeterminismCheck()
-    if asked.backend == "sim" and not stop.signal_received:
-        stop.set_deadline(asked.deadline(RERUNS_END_FRACTION))
-        repeated = _check_determinism(asked, sample, time.monotonic() - start, stop, watcher)
-        stop.set_deadline(asked.deadline(SHRINKING_END_FRACTION) or time.monotonic() + SHRINK_SECONDS)
-        with suppress(Halted), breakable():  # If time runs out, the remaining failures are not shrunk.
+    if request.backend == "sim" and not stop.signal_received:
+        stop.set_deadline(request.deadline(RERUNS_END_FRACTION))
+        repeated = _check_determinism(request, sample, time.monotonic() - start, stop, listener)
+        stop.set_deadline(request.deadline(SHRINKING_END_FRACTION) or time.monotonic() + SHRINK_SECONDS)
+        with suppress(Halted), allow_interruption():  # If time runs out, the remaining failures are not shrunk.
             for failure in takewhile(lambda _: not stop(), tally.failures[:MAX_TRACED_FAILURES]):
-                failure.shortest = shrink.shrink(failure.shortest, runs=MAX_SHRINK_RUNS, halt=stop).summary
+                failure.shortest_run = shrink.shrink(
+                    failure.shortest_run, runs=MAX_SHRINK_RUNS, should_stop=stop
+                ).summary
     return Rehearsal(
-        case=asked.case,
+        case=request.case,
         digest=digest,
-        where=asked.where,
-        options=asked.words,
+        where=request.lab_description,
+        options=request.words,
         tally=tally,
         total=cases.total,
-        places=cases.places,
+        places=cases.injection_point_count,
         seconds=time.monotonic() - start,
         stopped=INTERRUPTED if stop.signal_received and not receipt.is_interrupted(stopped) else stopped,
-        cells=cases.cells,
-        troubles=cases.troubles,
-        backend=asked.backend,
-        schedules=asked.schedules,
-        pairs=asked.pairs,
+        cells=cases.fault_step_combinations,
+        troubles=cases.fault_names,
+        backend=request.backend,
+        schedules=request.schedules,
+        pairs=request.pairs,
         again=repeated,
-        changing=cases.changing,
+        changing=cases.mutating_steps,
     )
 
 
@@ -439,9 +443,9 @@ def _estimate(request: RehearsalRequest, cases: RehearsalCases, survey_seconds: 
     ``survey_seconds`` is the CPU time of the fault-free run that found the injection points.
     """
     if request.backend != "sim":
-        return estimate_real(list(islice(cases.each, 1)), request.workers)
+        return estimate_real(list(islice(cases.cases, 1)), request.workers)
     timed = min(MAX_TIMED_RUNS, cases.limit(request.runs).total // RUNS_PER_TIMED_RUN)
-    estimate = estimate_simulated(list(islice(cases.each, timed)), request.workers)
+    estimate = estimate_simulated(list(islice(cases.cases, timed)), request.workers)
     return estimate if timed else replace(estimate, seconds_per_run=survey_seconds)
 
 
@@ -469,22 +473,22 @@ def format_rough_duration(seconds: float) -> str:
     return f"{seconds:.0f} s"
 
 
-def supported_faults(asked: RehearsalRequest, watcher: ProgressListener) -> tuple[NamedFault, ...]:
+def supported_faults(request: RehearsalRequest, listener: ProgressListener) -> tuple[NamedFault, ...]:
     """Return the selected faults that the real backend supports on this machine.
 
     Raises :class:`BadInput` if a fault that was selected by name is unsupported. Other unsupported faults are skipped
     with a note.
     """
-    with closing(executors.create(asked.backend, asked.case.spec)) as lab:
+    with closing(executors.create(request.backend, request.case.spec)) as lab:
         faults = lab.faults
-    supported = tuple(fault for fault in asked.troubles if fault.kinds <= faults)
-    unsupported = [fault.name for fault in asked.troubles if fault not in supported]
-    if unsupported and asked.named:
-        problem = f"the {asked.backend} backend cannot inject {', '.join(unsupported)} on this machine"
+    supported = tuple(fault for fault in request.faults if fault.kinds <= faults)
+    unsupported = [fault.name for fault in request.faults if fault not in supported]
+    if unsupported and request.has_explicit_faults:
+        problem = f"the {request.backend} backend cannot inject {', '.join(unsupported)} on this machine"
         raise BadInput(problem, todo="select other faults, or use --backend sim")
     if unsupported:
-        watcher.say(
-            f"note: skipping faults that {asked.backend} cannot inject on this machine: {', '.join(unsupported)}"
+        listener.say(
+            f"note: skipping faults that {request.backend} cannot inject on this machine: {', '.join(unsupported)}"
         )
     return supported
 
@@ -503,14 +507,14 @@ def _run_cases(
     """
     start, controls, first_round = time.monotonic(), Controls(), True
     killed, lost, late = "", list[str](), list[RunSummary]()
-    with listener.track_runs(cases.total, cases.cells) as show:
+    with listener.track_runs(cases.total, cases.fault_step_combinations) as show:
 
         def count(summary: RunSummary, evaluated: RunSummary) -> None:
             nonlocal first_round
-            sample.offer(summary)
+            sample.consider_run(summary)
             tally.add(evaluated)
             show(tally, time.monotonic() - start)
-            if first_round and len(tally.tried) >= cases.cells and not late:
+            if first_round and len(tally.tried) >= cases.fault_step_combinations and not late:
                 first_round = False
                 tried = "each selected fault type at each step"
                 listener.say(f"first round: {tried}, {tally.failed_runs or 'none'} failed ({tally.runs:,} runs)")
@@ -520,7 +524,7 @@ def _run_cases(
                     )
 
         try:
-            for summary in worker_pool.run(cases.each, request.workers, request.backend, stop, request.pool, lost):
+            for summary in worker_pool.run(cases.cases, request.workers, request.backend, stop, request.pool, lost):
                 if (evaluated := _compare_with_controls(summary, controls, stop)) is not None:
                     count(summary, evaluated)
                 else:
@@ -558,7 +562,7 @@ def _compare_with_controls(summary: RunSummary, controls: Controls, stop: StopFl
     if not summary.has_failed:
         return summary
     if not stop() and controls.run_count < MAX_CONTROL_RUNS:
-        with suppress(Halted), breakable():
+        with suppress(Halted), allow_interruption():
             return controls.attribute_failure(summary)
     return None
 
@@ -581,5 +585,5 @@ def _check_determinism(
     listener.say(
         f"checking determinism: repeating {len(selected)} of the runs in new processes (up to {seconds:.1f} s)"
     )
-    run, differing = determinism.rerun(selected, seconds=seconds, jobs=request.workers, halt=stop)
+    run, differing = determinism.rerun(selected, seconds=seconds, jobs=request.workers, is_stopped=stop)
     return DeterminismCheck(sample.chosen, run, differing)

@@ -14,7 +14,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.faults.catalogue import ROLES
+from harness.rehearsal.faults.catalogue import NODE_ROLES
 from harness.tape import Edit, ScheduleSource, Tape, Turn
 
 
@@ -43,7 +43,7 @@ _PLANNED_FAULT = re.compile(
 class PlannedFault:
     """A fault and its injection point. ``step`` is the step's number in the plan, starting at 1.
 
-    ``node`` is a node name or a role (:data:`harness.rehearsal.faults.catalogue.ROLES`). Roles are resolved at
+    ``node`` is a node name or a role (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at
     injection time. For operator faults, ``node`` is "".
     """
 
@@ -64,7 +64,7 @@ class PlannedFault:
             raise BadInput(f"invalid injection point {text!r}", todo=todo)
         fault = fault_catalogue.get_fault(match["trouble"])
         if fault.hands is None and not match["node"]:
-            todo = f"use {text}@NODE, where NODE is a node name or one of these roles: {', '.join(ROLES)}"
+            todo = f"use {text}@NODE, where NODE is a node name or one of these roles: {', '.join(NODE_ROLES)}"
             raise BadInput(f"{text!r}: {fault.name} requires a target node", todo=todo)
         if fault.hands is not None and match["node"]:
             todo = f"use {text.partition('@')[0]}"

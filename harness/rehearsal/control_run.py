@@ -26,7 +26,7 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from harness.cluster import ClusterView, Database
-from harness.cluster.faults import PROPERTIES
+from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
@@ -47,7 +47,7 @@ from harness.rehearsal.statistics import normalize_reason, violated_invariants
 from harness.util.tagged_text import has_tag
 
 READ_ONLY_PLAN = Plan("control", PlanVerb.LOOK, None, None, (ListPods(),), order="nothing is changed")
-SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
+CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
 """The variants of a control run: a random seed, and whether leadership is first moved off the first member."""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
 """The change in member count for each operation."""
@@ -61,7 +61,7 @@ After a split into two clusters (S15), each lacks rows of the other. Which sympt
 nondeterministic.
 """
 
-Control = tuple[FaultContext, RunSummary]
+ControlRun = tuple[FaultContext, RunSummary]
 
 
 class Controls:
@@ -73,7 +73,7 @@ class Controls:
     def __init__(self, run: Callable[[Case], RunSummary] = single_run.run) -> None:
         self._run = run
         self.run_count = 0
-        self._cache: dict[tuple[ClusterSpec, str], tuple[list[Control], list[Case]]] = {}
+        self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
         """The failed control runs and the cases not run yet, by cluster and fault."""
         self._late_fault_runs: dict[Case, RunSummary] = {}
 
@@ -105,14 +105,14 @@ class Controls:
             else:  # Find the last step that verifies the health of ovn-central.
                 step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
             is_late = (
-                context.over or planned.step > max(step_numbers, default=len(steps))
+                context.is_after_last_step or planned.step > max(step_numbers, default=len(steps))
             ) and fault.hands in INDEPENDENT_INTERFERENCE
             return (
                 f"{planned.trouble} hit after the membership change and would do the same at any later time"
                 if is_late
                 else ""
             )
-        loses_data = any(PROPERTIES[kind].forgets for kind in fault.kinds)
+        loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
         if loses_data_in_recovery and comparable_size(case, context) == 1:
             return f"{planned.trouble} hit the disk with the only copy, so only the plan's initial backup remains"
@@ -166,9 +166,13 @@ class Controls:
             control = self._late_fault_runs[case] = self._run(case)
         return control.has_failed and is_same_failure(summary, control)
 
-    def _failed_control_runs(self, spec: ClusterSpec, fault: str) -> Iterator[Control]:
-        combinations = product(SCHEDULES if spec.members > 1 else SCHEDULES[::2], spec.node_names())
-        cases = [idle_cluster_case(spec, fault, node, seed=seed, moved=moved) for (seed, moved), node in combinations]
+    def _failed_control_runs(self, spec: ClusterSpec, fault: str) -> Iterator[ControlRun]:
+        combinations = product(
+            CONTROL_RUN_VARIANTS if spec.members > 1 else CONTROL_RUN_VARIANTS[::2], spec.node_names()
+        )
+        cases = [
+            idle_cluster_case(spec, fault, node, seed=seed, move_leader=moved) for (seed, moved), node in combinations
+        ]
         if spec.version_compatibility and spec.members > 1:
             cases += [_case_with_split_leaders(spec, fault, node) for node in spec.node_names()]
         failed, pending = self._cache.setdefault((spec, fault), ([], cases))
@@ -188,11 +192,13 @@ def _plan_steps(case: Case) -> tuple[Step, ...]:
 
 
 def idle_cluster_case(
-    spec: ClusterSpec, trouble: str, node: str, *, seed: int | None = None, moved: bool = False
+    spec: ClusterSpec, fault_name: str, node: str, *, seed: int | None = None, move_leader: bool = False
 ) -> Case:
-    """Return a case that injects the fault ``trouble`` on ``node`` while the operator only lists pods."""
-    faults = (PlannedFault(1, Position.BEFORE, trouble, node),)
-    return Case(PlanRequest("control", PlanVerb.LOOK, "", given=READ_ONLY_PLAN), spec, faults, seed=seed, moved=moved)
+    """Return a case that injects the fault ``fault_name`` on ``node`` while the operator only lists pods."""
+    faults = (PlannedFault(1, Position.BEFORE, fault_name, node),)
+    return Case(
+        PlanRequest("control", PlanVerb.LOOK, "", given=READ_ONLY_PLAN), spec, faults, seed=seed, moved=move_leader
+    )
 
 
 @dataclass(frozen=True)
@@ -218,26 +224,28 @@ def _case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> Case:
     )
 
 
-def comparable_size(case: Case, moment: FaultContext) -> int:
+def comparable_size(case: Case, context: FaultContext) -> int:
     """Return how many members the idle comparison cluster needs for a failed run of ``case``.
 
-    ``moment`` is the state of the cluster when the run's fault was injected.
+    ``context`` is the state of the cluster when the run's fault was injected.
     """
     if case.wanted.verb == PlanVerb.RECOVER:  # Use the surviving members, which may be a single copy.
-        return max(1, moment.running)
+        return max(1, context.running_members)
     before = case.spec.members
     sizes = sorted({before, before + MEMBER_COUNT_CHANGES.get(case.wanted.verb, 0)})
-    return next((size for size in sizes if size >= moment.running), sizes[-1])
+    return next((size for size in sizes if size >= context.running_members), sizes[-1])
 
 
-def has_same_role(summary: RunSummary, moment: FaultContext, other: FaultContext) -> bool:
+def has_same_role(summary: RunSummary, context: FaultContext, other: FaultContext) -> bool:
     """Return whether the fault hit the same kind of node (leader, member or non-member) in a run and its control run.
 
     If the run bootstrapped a second cluster, both runs must also agree on whether the node was first in NODE_IPS. Only
     the first node can bootstrap a cluster.
     """
     has_second_cluster = "S15" in violated_invariants(summary)
-    return moment.role == other.role and (not has_second_cluster or moment.first == other.first)
+    return context.role == other.role and (
+        not has_second_cluster or context.is_first_in_node_ips == other.is_first_in_node_ips
+    )
 
 
 def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:

@@ -30,7 +30,7 @@ from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
 from harness.util.bounded_read import MIB, read_bounded
 
-FORMAT = 1
+FORMAT_VERSION = 1
 """The file format version. Increment it when the meaning of a field changes."""
 PROCEDURES = ("documented", "guarded")
 OUTCOMES = ("done", "refused", "void", "stuck", "unsafe")
@@ -48,7 +48,7 @@ _FIELDS_BY_KIND = {
     "test": {"kind", "on", "tests"},
     "runbook": {"kind", "on", "text", "node", "cluster", "lint", "ends", "says"},
 }
-KINDS = tuple(_FIELDS_BY_KIND)
+REPLAY_KINDS = tuple(_FIELDS_BY_KIND)
 
 _REWORDED_PHRASES = {
     "no majority": "(?:lost|no) quorum",
@@ -61,39 +61,42 @@ _REWORDED_PHRASES = {
 class ProcedureReplay:
     """The replay of a known failure with one procedure, and its expected result.
 
-    ``ends`` lists the allowed outcomes. One of the run's reasons must match the regular expression ``says``.
+    ``expected_outcomes`` lists the allowed outcomes. One of the run's reasons must match the regular expression
+    ``reason_pattern``.
     """
 
     procedure: str
     case: Case
-    ends: tuple[str, ...]
-    says: str
+    expected_outcomes: tuple[str, ...]
+    reason_pattern: str
 
 
 @dataclass(frozen=True, slots=True)
 class Replay:
     """One way to reproduce a known failure.
 
-    ``fields`` holds the raw JSON fields. ``tries`` lists the procedure runs, and is only set if the replay is a
-    rehearsal.
+    ``fields`` holds the raw JSON fields. ``procedure_replays`` lists the procedure runs, and is only set if the replay
+    is a rehearsal.
     """
 
     kind: str
     backends: tuple[str, ...]
     fields: Mapping[str, Any]
-    tries: tuple[ProcedureReplay, ...] = ()
+    procedure_replays: tuple[ProcedureReplay, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class CorpusEntry:
-    """A known failure. ``name`` is the file's stem. ``why`` explains why it cannot be replayed, or is "" if it can."""
+    """A known failure. ``name`` is the file's stem. ``not_replayed_reason`` explains why it cannot be replayed, or is
+    "" if it can.
+    """
 
     name: str
     title: str
     sources: tuple[str, ...]
     found_by: str
     replays: tuple[Replay, ...]
-    why: str
+    not_replayed_reason: str
 
     def backends(self) -> tuple[str, ...]:
         """Return the backends on which this entry is replayed."""
@@ -110,8 +113,8 @@ def read(path: Path) -> CorpusEntry:
     try:
         data = json.loads(read_bounded(path, 16 * MIB, "a corpus entry").decode())
         _check_fields(data, _ENTRY_FIELDS, "an entry")
-        if data["format"] != FORMAT:
-            raise ValueError(f"unsupported format version {data['format']!r}, expected {FORMAT}")
+        if data["format"] != FORMAT_VERSION:
+            raise ValueError(f"unsupported format version {data['format']!r}, expected {FORMAT_VERSION}")
         sources, replays = tuple(data["sources"]), tuple(_parse_replay(item) for item in data.get("replays", ()))
         why = data.get("why", "")
         if not sources or bool(replays) == bool(why):
@@ -132,7 +135,7 @@ def _check_fields(data: Mapping[str, Any], allowed: set[str], description: str) 
 
 def _parse_replay(data: dict[str, Any]) -> Replay:
     kind, backends = data["kind"], tuple(data["on"])
-    if kind not in KINDS or not backends or not set(backends) <= set(BACKENDS):
+    if kind not in REPLAY_KINDS or not backends or not set(backends) <= set(BACKENDS):
         raise ValueError(f"invalid kind or backend in replay {kind!r} on {', '.join(backends)}")
     _check_fields(data, _FIELDS_BY_KIND[kind], f"a {kind}")
     tries = (
@@ -200,5 +203,5 @@ def procedure_replays(entries: tuple[CorpusEntry, ...], backend: str) -> Iterato
     """Yield a readable name and the run for every rehearsal that can be replayed on ``backend``."""
     for entry in entries:
         for number, replay in enumerate(entry.replays, start=1):
-            for procedure_replay in replay.tries if backend in replay.backends else ():
+            for procedure_replay in replay.procedure_replays if backend in replay.backends else ():
                 yield f"{entry.name}-{number}-{procedure_replay.procedure}", procedure_replay

@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.worker_pool import Halt, WorkerKilled
+from harness.rehearsal.worker_pool import StopPredicate, WorkerKilled
 
-PASS_SAMPLE = 100
+PASSED_RUN_SAMPLE = 100
 """The sampling interval for passing runs: about one in this many is repeated."""
 MAX_SAMPLE = 5000
 """The number of cases kept when the sample is trimmed. This is more than there is time to repeat."""
@@ -31,25 +31,25 @@ class NondeterministicRun:
     """A case whose second run gave a different result. This is a simulator bug, regardless of the verdict."""
 
     case: Case
-    first: str
-    second: str
+    first_digest: str
+    second_digest: str
 
 
 @dataclass(frozen=True, slots=True)
 class DeterminismCheck:
     """The result of the determinism check.
 
-    ``chosen`` runs were selected and ``run`` were repeated. If time ran out, the repeated runs are an unbiased subset.
-    ``differing`` lists those with a different result.
+    ``selected_runs`` runs were selected and ``repeated_runs`` were repeated. If time ran out, the repeated runs are an
+    unbiased subset. ``differing`` lists those with a different result.
     """
 
-    chosen: int = 0
-    run: int = 0
+    selected_runs: int = 0
+    repeated_runs: int = 0
     differing: tuple[NondeterministicRun, ...] = ()
 
     @property
-    def identical(self) -> int:
-        return self.run - len(self.differing)
+    def identical_runs(self) -> int:
+        return self.repeated_runs - len(self.differing)
 
 
 class RerunSample:
@@ -63,7 +63,7 @@ class RerunSample:
         self.chosen = 0
         self._candidates: list[tuple[bytes, CaseDigest]] = []
 
-    def offer(self, summary: RunSummary) -> None:
+    def consider_run(self, summary: RunSummary) -> None:
         if not should_repeat(summary):
             return
         self.chosen += 1
@@ -84,25 +84,30 @@ def _sort_key(case: Case) -> bytes:
 
 def should_repeat(summary: RunSummary) -> bool:
     """Return whether to repeat this run. All failures are repeated; passes are sampled by a hash of the case."""
-    return summary.has_failed or int.from_bytes(_sort_key(summary.case)[-4:], "big") % PASS_SAMPLE == 0
+    return summary.has_failed or int.from_bytes(_sort_key(summary.case)[-4:], "big") % PASSED_RUN_SAMPLE == 0
 
 
 def rerun(
-    known: Sequence[CaseDigest], *, seconds: float = FOREVER, jobs: int = 1, halt: Halt = worker_pool.never
+    finished_runs: Sequence[CaseDigest],
+    *,
+    seconds: float = FOREVER,
+    jobs: int = 1,
+    is_stopped: StopPredicate = worker_pool.never,
 ) -> tuple[int, tuple[NondeterministicRun, ...]]:
-    """Repeat the finished runs ``known`` in ``jobs`` new processes. Return their count and those that now differ.
+    """Repeat the finished runs ``finished_runs`` in ``jobs`` new processes. Return their count and those that now
+    differ.
 
-    Stop when ``halt`` returns true, when a worker is killed, or after about ``seconds``. The time limit applies only
-    after the first run has finished.
+    Stop when ``is_stopped`` returns true, when a worker is killed, or after about ``seconds``. The time limit applies
+    only after the first run has finished.
     """
-    first_digests, deadline = dict(known), time.monotonic() + seconds
+    first_digests, deadline = dict(finished_runs), time.monotonic() + seconds
     summaries: list[RunSummary] = []
 
     def should_stop() -> bool:
-        return halt() or (bool(summaries) and time.monotonic() >= deadline)
+        return is_stopped() or (bool(summaries) and time.monotonic() >= deadline)
 
     with suppress(WorkerKilled):
-        for summary in worker_pool.ordered_map(single_run.run, first_digests, jobs, should_stop, apart=True):
+        for summary in worker_pool.ordered_map(single_run.run, first_digests, jobs, should_stop, use_processes=True):
             summaries.append(summary)
     differing = (result for result in summaries if result.digest != first_digests[result.case])
     return len(summaries), tuple(
@@ -110,6 +115,6 @@ def rerun(
     )
 
 
-def digests(cases: Sequence[Case]) -> list[str]:
+def compute_run_digests(cases: Sequence[Case]) -> list[str]:
     """Run the cases and return a fingerprint (digest) of each run. This is called in a new process."""
-    return [summary.digest for summary in worker_pool.ordered_map(single_run.run, cases, 1, apart=True)]
+    return [summary.digest for summary in worker_pool.ordered_map(single_run.run, cases, 1, use_processes=True)]

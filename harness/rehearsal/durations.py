@@ -23,15 +23,15 @@ class Durations:
 
     Attributes:
         seconds: The duration of each completed step.
-        stopped: The reason why the simulation ended early.
-        unknown: The reason why no durations are available.
-        waits: The longest write stall in nb and in sb.
+        stop_reason: The reason why the simulation ended early.
+        unavailable_reason: The reason why no durations are available.
+        longest_stalls: The longest write stall in nb and in sb.
     """
 
     seconds: tuple[float, ...] = ()
-    stopped: str = ""
-    unknown: str = ""
-    waits: tuple[float, ...] = ()
+    stop_reason: str = ""
+    unavailable_reason: str = ""
+    longest_stalls: tuple[float, ...] = ()
 
     @property
     def total(self) -> float:
@@ -46,7 +46,7 @@ class Durations:
         return format_clock(sum(self.seconds[:number])) if number <= len(self.seconds) else "-"
 
 
-UNKNOWN = Durations()
+UNKNOWN_DURATIONS = Durations()
 
 RECOVERY_VERBS = ("repair", "readdress", "recover", "restore")
 """The operations that start from a broken cluster. They are not timed, because the simulation starts healthy."""
@@ -60,7 +60,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     """
     spec = _matching_spec(plan, view)
     if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
-        return UNKNOWN
+        return UNKNOWN_DURATIONS
     from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
     from harness.runner import Progress, run
     from harness.tape import Tape
@@ -88,7 +88,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     try:
         executor = SimulatedExecutor(spec, Tape(seed=None))
     except BadInput as error:  # The simulator does not model this release.
-        return Durations(unknown=error.seen)
+        return Durations(unavailable_reason=error.seen)
     client = executor.client()
     client.start(sparing=True)
     try:
@@ -98,10 +98,10 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
         if plan.procedure == ProcedureName.DOCUMENTED:
             return Durations(tuple(seconds), problem)
         told = f"the simulation, which starts from a healthy cluster, failed at step {len(seconds) + 1}: {problem}"
-        return Durations(unknown=told)
+        return Durations(unavailable_reason=told)
     history = client.stop()
     waits = tuple(map(history.longest_stall, DATABASES))
-    return Durations(tuple(seconds), waits=waits) if is_faithful else UNKNOWN
+    return Durations(tuple(seconds), longest_stalls=waits) if is_faithful else UNKNOWN_DURATIONS
 
 
 def _has_no_pods(step: Step) -> bool:

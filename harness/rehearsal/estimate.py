@@ -38,5 +38,5 @@ def estimate_real(sample: Sequence[Case], workers: int) -> Estimate:
     seconds = 0.0
     for case in sample:
         recording = single_run.run_recorded(case)[1]
-        seconds += (recording.ended - recording.began) * case.spec.time_scale
+        seconds += (recording.ended - recording.started) * case.spec.time_scale
     return Estimate(seconds / max(1, len(sample)), workers)

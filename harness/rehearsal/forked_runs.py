@@ -30,11 +30,11 @@ class _Over(BaseException):
     """Raised to end the shared fault-free run when all its cases have been forked, or the caller requested a stop."""
 
 
-def run(cases: Iterable[Case], found: ResultsByCase, halt: Callable[[], bool]) -> None:
-    """Run the cases that differ from another case only in their faults, and store their summaries in ``found``.
+def run(cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[], bool]) -> None:
+    """Run the cases that differ from another case only in their faults, and store their summaries in ``results``.
 
     Each summary is the same as that from :func:`harness.rehearsal.single_run.run`. Cases are omitted if they raise an
-    exception or have not started when ``halt`` returns true.
+    exception or have not started when ``should_stop`` returns true.
     """
     groups: dict[Case, list[Case]] = {}
     for case in cases:
@@ -46,7 +46,7 @@ def run(cases: Iterable[Case], found: ResultsByCase, halt: Callable[[], bool]) -
         for base_case, sharing in groups.items():
             if len(sharing) > 1:
                 with suppress(_Over, WaitTimeout):
-                    _run_and_fork(base_case, sharing, found, halt)
+                    _run_and_fork(base_case, sharing, results, should_stop)
     finally:
         if gc_was_enabled:
             gc.enable()

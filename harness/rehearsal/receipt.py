@@ -19,39 +19,39 @@ from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.util.tagged_text import has_tag, tag
 
-KIND = "RehearsalReceipt"
-FORMAT = 2
+RECEIPT_KIND = "RehearsalReceipt"
+FORMAT_VERSION = 2
 """The receipt format version. Increment it when the meaning of a field changes."""
 REHEARSE_AGAIN = "rehearse the plan again with --report DIR"
 
 LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
 """The coverage levels. The first round covers each fault type at each step."""
-EXTENTS = (LESS, FIRST_ROUND, ALL)
-EXTENT_DESCRIPTIONS = {FIRST_ROUND: "each fault type at each step", ALL: "all runs"}
+COVERAGE_LEVELS = (LESS, FIRST_ROUND, ALL)
+COVERAGE_DESCRIPTIONS = {FIRST_ROUND: "each fault type at each step", ALL: "all runs"}
 
 
-def coverage_extent(tried: int, cells: int, stopped: str) -> str:
-    """Return how complete a rehearsal was, as one of :data:`EXTENTS`.
+def coverage_extent(tested_count: int, fault_step_combinations: int, stopped: str) -> str:
+    """Return how complete a rehearsal was, as one of :data:`COVERAGE_LEVELS`.
 
-    ``cells`` is the number of (step, fault type) combinations, and ``tried`` is how many were tested. ``stopped`` is
-    the reason for an early stop, or "".
+    ``fault_step_combinations`` is the number of (step, fault type) combinations, and ``tested_count`` is how many were
+    tested. ``stopped`` is the reason for an early stop, or "".
     """
-    return ALL if not stopped else FIRST_ROUND if 0 < cells <= tried else LESS
+    return ALL if not stopped else FIRST_ROUND if 0 < fault_step_combinations <= tested_count else LESS
 
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
     """A parsed rehearsal receipt, which records the rehearsed plan, the faults and the verdict.
 
-    ``digest`` identifies the plan, ``faults`` lists the selected faults, and ``tried`` is one of :data:`EXTENTS`.
-    ``source`` is where the receipt was read from, and ``fields`` holds its complete content.
+    ``digest`` identifies the plan, ``faults`` lists the selected faults, and ``coverage_level`` is one of
+    :data:`COVERAGE_LEVELS`. ``source`` is where the receipt was read from, and ``fields`` holds its complete content.
     """
 
     digest: str
     verdict: str
-    partial: str
+    incomplete_reason: str
     faults: tuple[str, ...]
-    tried: str
+    coverage_level: str
     source: str
     fields: Mapping[str, Any]
 
@@ -60,18 +60,18 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
-    def shortfall(self, least: str = ALL, *, every_fault: bool = False) -> str:
+    def insufficiency_reason(self, min_coverage: str = ALL, *, every_fault: bool = False) -> str:
         """Return why this receipt is not sufficient, or "" if the rehearsal passed with the required coverage.
 
-        ``least`` is the minimum coverage, one of :data:`EXTENTS`. With ``every_fault``, the rehearsal must also have
-        selected all fault types.
+        ``min_coverage`` is the minimum coverage, one of :data:`COVERAGE_LEVELS`. With ``every_fault``, the rehearsal
+        must also have selected all fault types.
         """
         if self.verdict != "passed":
             return "the rehearsal did not pass"
-        if EXTENTS.index(self.tried) < EXTENTS.index(least):
-            return f"the rehearsal did not cover {EXTENT_DESCRIPTIONS[least]} ({self.partial})"
+        if COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(min_coverage):
+            return f"the rehearsal did not cover {COVERAGE_DESCRIPTIONS[min_coverage]} ({self.incomplete_reason})"
         if every_fault and self.omitted_faults:
-            return f"--at-least {least} requires all {len(FAULTS)} fault types"
+            return f"--at-least {min_coverage} requires all {len(FAULTS)} fault types"
         return ""
 
 
@@ -80,30 +80,30 @@ def build_receipt(
     digest: str,
     tally: RehearsalTally,
     total: int,
-    cells: int,
+    fault_step_combinations: int,
     stopped: str,
     faults: Sequence[str],
     backend: str = "sim",
     schedules: int = 1,
     pairs: str = "",
-    again: DeterminismCheck | None = None,
+    determinism: DeterminismCheck | None = None,
 ) -> dict[str, Any]:
     """Build the rehearsal receipt, the stored record of a rehearsal's result, as JSON-serializable data.
 
     Args:
         total: The number of possible runs.
-        cells: The number of (step, fault type) combinations to test.
+        fault_step_combinations: The number of (step, fault type) combinations to test.
         stopped: The reason why the rehearsal is incomplete, or "".
         faults: The names of the selected faults.
         schedules: The number of schedules for each fault plan.
         pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
-        again: The result of the determinism check.
+        determinism: The result of the determinism check.
     """
-    again = again if again is not None else DeterminismCheck()
+    determinism = determinism if determinism is not None else DeterminismCheck()
     request = case.wanted
     return {
-        "kind": KIND,
-        "format": FORMAT,
+        "kind": RECEIPT_KIND,
+        "format": FORMAT_VERSION,
         "ovnswap": __version__,
         "planDigest": digest,
         "procedure": request.procedure,
@@ -116,16 +116,16 @@ def build_receipt(
         "faults": list(faults),
         "faultPlans": pairs + " pairs" if pairs else "single faults",
         "schedules": schedules,
-        "again": determinism_data(again),
+        "again": determinism_data(determinism),
         "runs": tally.runs,
         "runsThereAre": total,
-        "coverage": {"cellsTried": len(tally.tried), "cells": cells},
+        "coverage": {"cellsTried": len(tally.tried), "cells": fault_step_combinations},
         "partial": stopped or None,
-        "verdict": verdict(tally, again, stopped, cells),
-        "tried": coverage_extent(len(tally.tried), cells, stopped),
+        "verdict": verdict(tally, determinism, stopped, fault_step_combinations),
+        "tried": coverage_extent(len(tally.tried), fault_step_combinations, stopped),
         "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
-        "worst": worst_data(tally),
+        "worst": worst_metrics_data(tally),
     }
 
 
@@ -142,28 +142,32 @@ def is_interrupted(stop_reason: str) -> bool:
     return has_tag(stop_reason, _StopCause.INTERRUPT)
 
 
-def verdict(tally: RehearsalTally, again: DeterminismCheck, stopped: str, cells: int = 0) -> str:
+def verdict(
+    tally: RehearsalTally, determinism: DeterminismCheck, stopped: str, fault_step_combinations: int = 0
+) -> str:
     """Return the verdict of a rehearsal.
 
     It is ``failed`` if any run failed or was nondeterministic. It is ``nothing`` if no fault had an effect, or if the
     user interrupted it before every fault type was tried at every step. Otherwise it is ``passed``.
     """
-    if tally.failed_runs or again.differing:
+    if tally.failed_runs or determinism.differing:
         return "failed"
-    is_too_short = is_interrupted(stopped) and coverage_extent(len(tally.tried), cells, stopped) == LESS
+    is_too_short = (
+        is_interrupted(stopped) and coverage_extent(len(tally.tried), fault_step_combinations, stopped) == LESS
+    )
     return "passed" if tally.effective_runs and not is_too_short else "nothing"
 
 
-def determinism_data(again: DeterminismCheck) -> dict[str, Any]:
+def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:
     """Serialize the result of the determinism check, including the cases whose results differed."""
     return {
-        "chosen": again.chosen,
-        "run": again.run,
-        "alike": again.identical,
-        "deterministic": not again.differing,
+        "chosen": determinism.selected_runs,
+        "run": determinism.repeated_runs,
+        "alike": determinism.identical_runs,
+        "deterministic": not determinism.differing,
         "differing": [
             {"faults": [str(fault) for fault in mismatch.case.hits], "tape": str(mismatch.case.source)}
-            for mismatch in again.differing
+            for mismatch in determinism.differing
         ],
     }
 
@@ -183,7 +187,7 @@ def lab_data(spec: ClusterSpec) -> dict[str, Any]:
     }
 
 
-def worst_data(tally: RehearsalTally) -> dict[str, Any]:
+def worst_metrics_data(tally: RehearsalTally) -> dict[str, Any]:
     """Serialize the worst value of each metric, in simulated seconds, with the faults of the run that produced it."""
     return {
         name: {"seconds": worst.seconds, "faults": [str(fault) for fault in worst.case.hits]}
@@ -200,10 +204,12 @@ def load(text: str, source: str) -> Receipt:
         data = json.loads(text)
     except (ValueError, RecursionError):
         data = None
-    if not isinstance(data, dict) or data.get("kind") != KIND:
+    if not isinstance(data, dict) or data.get("kind") != RECEIPT_KIND:
         raise BadInput(f"{source} is not a rehearsal receipt", todo=REHEARSE_AGAIN)
-    if data.get("format") != FORMAT:
-        raise BadInput(f"{source} has format version {data.get('format')!r}, expected {FORMAT}", todo=REHEARSE_AGAIN)
+    if data.get("format") != FORMAT_VERSION:
+        raise BadInput(
+            f"{source} has format version {data.get('format')!r}, expected {FORMAT_VERSION}", todo=REHEARSE_AGAIN
+        )
     digest, verdict, partial = data.get("planDigest"), data.get("verdict"), data.get("partial")
     is_known_verdict = verdict in ("passed", "failed", "nothing")
     faults = data.get("faults")
@@ -222,16 +228,16 @@ def load(text: str, source: str) -> Receipt:
     return Receipt(digest, str(verdict), partial or "", tuple(faults), extent, source, data)
 
 
-def coverage(receipt: Receipt) -> str:
+def describe_coverage(receipt: Receipt) -> str:
     """Describe how many runs and which fault types the rehearsal in ``receipt`` covered."""
     fields, omitted = receipt.fields, receipt.omitted_faults
     runs = f"{fields.get('runs', '?')} of {fields.get('runsThereAre', '?')} runs"
-    runs += " (the first round is complete)" if receipt.tried == FIRST_ROUND else ""
+    runs += " (the first round is complete)" if receipt.coverage_level == FIRST_ROUND else ""
     plans = fields.get("faultPlans", "single faults")
     runs += f" with {plans}" if plans != "single faults" else ""
     if isinstance(again := fields.get("again"), dict) and not again.get("deterministic", True):
         runs += ", which were NOT DETERMINISTIC"
-    runs += f", partial: {receipt.partial}" if receipt.partial else ""
+    runs += f", partial: {receipt.incomplete_reason}" if receipt.incomplete_reason else ""
     if not omitted:
         return f"{runs}; all {len(FAULTS)} fault types were selected"
     selected = [name for name in FAULTS if name not in omitted]
@@ -241,7 +247,7 @@ def coverage(receipt: Receipt) -> str:
 
 def summarize(receipt: Receipt) -> str:
     """Return the receipt's verdict and coverage in one line."""
-    return f"{receipt.verdict}: {coverage(receipt)}"
+    return f"{receipt.verdict}: {describe_coverage(receipt)}"
 
 
 def omitted_faults_warning(receipt: Receipt) -> str:

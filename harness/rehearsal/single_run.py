@@ -50,7 +50,7 @@ __all__ = [
     "RunSummary",
     "Verdict",
     "affected_nodes",
-    "role_letters",
+    "role_abbreviations",
     "run",
     "run_recorded",
     "run_traced",
@@ -200,7 +200,7 @@ class RehearsalRun:
         client.start(sparing=True)
         try:
             self._attempt()
-            self._injector.revive()
+            self._injector.prepare_for_retry()
             if is_guarded(self._case.wanted.procedure):
                 self._retry()
             self._end_faults_and_settle()
@@ -210,7 +210,7 @@ class RehearsalRun:
             return
         finally:
             self._history = client.stop()
-            self._injector.stop_others()
+            self._injector.stop_other_actors()
         self._lab.sleep(REPLICATION_DELAY)
 
     def _attempt(self) -> None:
@@ -227,7 +227,7 @@ class RehearsalRun:
         attempt = session.attempt(plan, watch=self._injector.watch, pace=Pace(self._case.pace))
         if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
             raise KeyboardInterrupt from None
-        self._record_outcome(attempt.how, attempt.reason, session.acts)
+        self._record_outcome(attempt.outcome, attempt.reason, session.acts)
 
     def _plan(self) -> Plan:
         view = self._lab.view()
@@ -283,7 +283,7 @@ class RehearsalRun:
                 max((fault_catalogue.get_fault(fault.trouble).duration for fault in self._case.hits), default=0.0)
             )
         self._heal()
-        self._injector.await_others(SECOND_OPERATOR_TIMEOUT)
+        self._injector.await_other_actors(SECOND_OPERATOR_TIMEOUT)
         self._await_foreign_rollout()
         faults_ended = self._lab.now()
         if not self._await_healthy() and not self._has_leaders():
@@ -395,7 +395,7 @@ def affected_nodes(case: Case) -> tuple[str, ...]:
     return tuple(dict.fromkeys(fault.node for fault in case.hits if fault.node))
 
 
-def role_letters(wanted: PlanRequest, view: ClusterView) -> dict[str, str]:
+def role_abbreviations(wanted: PlanRequest, view: ClusterView) -> dict[str, str]:
     """Map the address of each departing node to "L" and of each joining node to "N"."""
     departing, joining = departing_and_joining_nodes(wanted)
     letters = [(name, "L") for name in departing] + [(name, "N") for name in joining]

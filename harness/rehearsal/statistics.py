@@ -13,11 +13,11 @@ from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 
-Cell = tuple[int, str]
+FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
 
 
-def cells(cases: Iterable[Case]) -> frozenset[Cell]:
+def fault_step_combinations(cases: Iterable[Case]) -> frozenset[FaultStepCombination]:
     """Return the (step number, fault type) combinations that ``cases`` test."""
     return frozenset((fault.step, fault.trouble) for case in cases for fault in case.hits)
 
@@ -34,16 +34,16 @@ class WorstValue:
 class FailureGroup:
     """A distinct failure, with its count and the run that has the shortest trace.
 
-    ``excuse`` explains why the failure is attributed to the fault. It is "" if the failure counts against the
-    procedure.
+    ``attribution_reason`` explains why the failure is attributed to the fault. It is "" if the failure counts against
+    the procedure.
     """
 
     verdict: Verdict
     words: str
-    shortest: RunSummary
+    shortest_run: RunSummary
     count: int = 0
-    troubles: Counter[str] = field(default_factory=Counter)
-    excuse: str = ""
+    fault_counts: Counter[str] = field(default_factory=Counter)
+    attribution_reason: str = ""
 
 
 class RehearsalTally:
@@ -54,7 +54,7 @@ class RehearsalTally:
         self.verdicts: Counter[Verdict] = Counter()
         self.by_fault: dict[str, Counter[Verdict]] = {}
         self.stalls: dict[str, tuple[float, float]] = {}
-        self.tried: set[Cell] = set()
+        self.tried: set[FaultStepCombination] = set()
         self.by_invariant: Counter[str] = Counter()
         self.worst: dict[str, WorstValue] = {}
         self._failures: dict[tuple[str, str], FailureGroup] = {}
@@ -87,7 +87,7 @@ class RehearsalTally:
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1
         nb, sb = self.stalls.get(name, (0.0, 0.0))
         self.stalls[name] = max(nb, summary.stalls[0]), max(sb, summary.stalls[1])
-        self.tried |= cells([summary.case])
+        self.tried |= fault_step_combinations([summary.case])
         metrics = {"stall": max(summary.stalls), "tolerance 0": summary.at_zero, "no quorum": summary.without}
         for metric, seconds in metrics.items():
             if metric not in self.worst or seconds > self.worst[metric].seconds:
@@ -103,16 +103,16 @@ class RehearsalTally:
     def _add_failure(
         summary: RunSummary, name: str, message: str, explanation: str, groups: dict[tuple[str, str], FailureGroup]
     ) -> None:
-        new = FailureGroup(summary.verdict, message, summary, excuse=explanation)
+        new = FailureGroup(summary.verdict, message, summary, attribution_reason=explanation)
         group = groups.setdefault((explanation or summary.verdict.value, message), new)
         group.count += 1
-        group.troubles[name] += 1
-        if len(summary.story) < len(group.shortest.story):
-            group.shortest = summary
+        group.fault_counts[name] += 1
+        if len(summary.story) < len(group.shortest_run.story):
+            group.shortest_run = summary
 
 
 def _sort_key(group: FailureGroup) -> tuple[int, str, str, str]:
-    return -group.count, group.verdict.value, group.words, group.excuse
+    return -group.count, group.verdict.value, group.words, group.attribution_reason
 
 
 def violated_invariants(summary: RunSummary) -> list[str]:

@@ -31,7 +31,7 @@ MAX_STALL_SECONDS = 18.0
 It allows for one worst-case election plus the client's retries (ovsdb/raft.c).
 """
 
-VOID_REASONS = ("the fault had no effect",)
+INEFFECTIVE_RUN_REASONS = ("the fault had no effect",)
 """The reasons reported for a void run, which is one that tested nothing because no fault had an effect."""
 
 
@@ -105,12 +105,12 @@ class Oracle:
         self.observer.look(end.view)
         invalid = self.monitor.at_end(end, (Grade.RUN,)) + self.monitor.violations_with_grade(Grade.RUN)
         if any(violation.invariant == "M2" for violation in invalid):
-            return Verdict.VOID, VOID_REASONS
+            return Verdict.VOID, INEFFECTIVE_RUN_REASONS
         unsafe = self.monitor.violations_with_grade(Grade.SAFETY) + self.monitor.at_end(end, (Grade.SAFETY,))
         if unsafe:
             return Verdict.UNSAFE, _format_violations(unsafe)
         has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
-        tolerance = Forecast.from_view(end.view).worst if has_leaders else -1
+        tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
         # Unless a disk was lost, healed nodes must become healthy even if the command was refused.
         must_finish = (
             bool(self.unhealed_nodes)

@@ -27,11 +27,11 @@ from harness.rehearsal import forked_runs as shared_way
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
-from harness.util.signals import CLEANUP_TIMEOUT, GRACE, SIGNALS, Halted, breakable, raise_halted
+from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
 
 A = TypeVar("A")
 B = TypeVar("B")
-Halt = Callable[[], bool]
+StopPredicate = Callable[[], bool]
 """A callback that is polled during the work and returns whether to stop."""
 
 GROUP_SIZE = 24
@@ -65,37 +65,46 @@ def run(
     cases: Iterable[Case],
     jobs: int = 1,
     backend: str = "sim",
-    halt: Halt = never,
+    should_stop: StopPredicate = never,
     executor: Executor | None = None,
-    lost: list[str] | None = None,
+    worker_errors: list[str] | None = None,
 ) -> Iterator[RunSummary]:
     """Run the cases and yield their summaries in order.
 
     Use ``executor`` if given, otherwise ``jobs`` worker processes, or this process if ``jobs`` is 1. Batches start with
     one case and, in the simulator, grow to :data:`GROUP_SIZE`.
 
-    The reasons for lost runs are appended to ``lost``. If ``lost`` is None, a lab that fails to start raises
-    WaitTimeout.
+    The reasons for lost runs are appended to ``worker_errors``. If ``worker_errors`` is None, a lab that fails to start
+    raises WaitTimeout.
     """
     waiting, max_size = iter(cases), GROUP_SIZE if backend == "sim" else 1
     groups = takewhile(bool, (tuple(islice(waiting, min(2**number, max_size))) for number in count()))
     work = (
-        partial(_run_batch, backend, should_stop=halt)
+        partial(_run_batch, backend, should_stop=should_stop)
         if jobs == 1 and executor is None
         else partial(_run_batch, backend)
     )
-    batches = campaign(work, groups, jobs, halt, ahead=2, goes_on=False, executor=executor, lost=lost)
+    batches = campaign(
+        work,
+        groups,
+        jobs,
+        should_stop,
+        max_pending=2,
+        continue_after_error=False,
+        executor=executor,
+        worker_errors=worker_errors,
+    )
     for result in chain.from_iterable(results or () for _, results in batches):
         if isinstance(result, RunSummary):
             yield result
-        elif lost is None:
+        elif worker_errors is None:
             raise result
         else:
-            lost.append(f"the lab failed to start: {result}")
+            worker_errors.append(f"the lab failed to start: {result}")
 
 
 def _run_batch(
-    backend: str, cases: tuple[Case, ...], should_stop: Halt = is_cancelled
+    backend: str, cases: tuple[Case, ...], should_stop: StopPredicate = is_cancelled
 ) -> list[RunSummary | WaitTimeout]:
     """Run a batch and return the results that were complete before an interrupt or a stop request."""
     results: dict[Case, RunSummary | WaitTimeout] = {}
@@ -113,54 +122,67 @@ def _run_batch(
 
 
 def campaign(
-    act: Callable[[A], B],
+    function: Callable[[A], B],
     cases: Iterable[A],
     jobs: int,
-    halt: Halt = never,
+    should_stop: StopPredicate = never,
     until: float = inf,
     *,
-    apart: bool = False,
-    ahead: int = 1,
-    goes_on: bool = True,
+    use_processes: bool = False,
+    max_pending: int = 1,
+    continue_after_error: bool = True,
     executor: Executor | None = None,
-    lost: list[str] | None = None,
+    worker_errors: list[str] | None = None,
 ) -> Iterator[tuple[A, B | None]]:
-    """Apply ``act`` to each case and yield (case, result) in order.
+    """Apply ``function`` to each case and yield (case, result) in order.
 
-    Use ``executor`` if given, otherwise ``jobs`` processes with ``ahead`` cases queued for each. If ``jobs`` is 1 and
-    ``apart`` is false, use this process. ``act`` must be a module-level function that depends only on its case.
+    Use ``executor`` if given, otherwise ``jobs`` processes with ``max_pending`` cases queued for each. If ``jobs`` is 1
+    and ``use_processes`` is false, use this process. ``function`` must be a module-level function that depends only on
+    its case.
 
-    No case is submitted after the monotonic time ``until``. Work stops when the caller stops iterating or ``halt``
-    returns true. Work in progress then has :data:`harness.util.signals.GRACE` seconds to finish.
+    No case is submitted after the monotonic time ``until``. Work stops when the caller stops iterating or
+    ``should_stop`` returns true. Work in progress then has :data:`harness.util.signals.GRACE_SECONDS` seconds to
+    finish.
 
-    If a worker is killed, the result is None and the error from ``executor`` is appended to ``lost``. A local process
-    is replaced if ``goes_on`` is true. Otherwise :class:`WorkerKilled` is raised after the available results.
+    If a worker is killed, the result is None and the error from ``executor`` is appended to ``worker_errors``. A local
+    process is replaced if ``continue_after_error`` is true. Otherwise :class:`WorkerKilled` is raised after the
+    available results.
     """
     cases = takewhile(lambda _: time.monotonic() < until, cases)
     if executor is not None:
-        yield from _submit_in_order(act, cases, executor, EXTERNAL_QUEUE_DEPTH, halt, [] if lost is None else lost)
-    elif jobs > 1 or apart:
-        with _ProcessPool(jobs, goes_on=goes_on) as processes:
-            yield from _submit_in_order(act, cases, processes, jobs * ahead, halt, None)
+        yield from _submit_in_order(
+            function, cases, executor, EXTERNAL_QUEUE_DEPTH, should_stop, [] if worker_errors is None else worker_errors
+        )
+    elif jobs > 1 or use_processes:
+        with _ProcessPool(jobs, goes_on=continue_after_error) as processes:
+            yield from _submit_in_order(function, cases, processes, jobs * max_pending, should_stop, None)
     else:
         with suppress(Halted):
-            for case in takewhile(lambda _: not halt(), cases):
-                with breakable():
-                    result = act(case)
+            for case in takewhile(lambda _: not should_stop(), cases):
+                with allow_interruption():
+                    result = function(case)
                 yield case, result
 
 
 def ordered_map(
-    act: Callable[[A], B],
+    function: Callable[[A], B],
     items: Iterable[A],
     jobs: int,
-    halt: Halt = never,
+    should_stop: StopPredicate = never,
     *,
-    apart: bool = False,
-    ahead: int = QUEUE_DEPTH,
+    use_processes: bool = False,
+    max_pending: int = QUEUE_DEPTH,
 ) -> Iterator[B]:
     """Return the results of a :func:`campaign` that raises :class:`WorkerKilled` instead of losing a result."""
-    results = campaign(act, items, jobs, halt, apart=apart, ahead=ahead, goes_on=False)
+    results = campaign(
+        function,
+        items,
+        jobs,
+        should_stop,
+        use_processes=use_processes,
+        max_pending=max_pending,
+        continue_after_error=False,
+    )
     return (result for _, result in results if result is not None)
 
 
@@ -169,7 +191,7 @@ def _submit_in_order(
     cases: Iterator[A],
     executor: Executor,
     max_pending: int,
-    should_stop: Halt,
+    should_stop: StopPredicate,
     worker_errors: list[str] | None,
 ) -> Iterator[tuple[A, B | None]]:
     """Submit the cases to ``executor``, at most ``max_pending`` at a time, and yield the results in order."""
@@ -186,7 +208,7 @@ def _submit_in_order(
         started = {future: case for case, future in in_flight if not future.cancel()}
         if local_pool:
             local_pool.signal(signal.SIGTERM)
-        if wait(started, GRACE).not_done and local_pool:
+        if wait(started, GRACE_SECONDS).not_done and local_pool:
             local_pool.terminate()
         for future, case in started.items():
             if future.done():
@@ -256,7 +278,7 @@ class _ProcessPool(ThreadPoolExecutor):
     def _start(self) -> None:
         """Start this thread's process. Use ``spawn``, so that it inherits no state."""
         resource_tracker.ensure_running()  # Start it before blocking signals, because starting it unblocks them.
-        signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)  # The child inherits this mask until it is ready.
+        signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)  # The child inherits this mask until it is ready.
         self._thread_state.pipe, child_end = Pipe()
         process = SpawnProcess(target=_worker_main, args=(child_end,), daemon=True)
         process.start()
@@ -314,16 +336,16 @@ def _exit_with_parent() -> None:
 
 def _worker_main(pipe: Connection) -> None:
     """Process work items until the parent process exits. The parent decides how to respond to signals."""
-    for number in SIGNALS:
+    for number in STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:  # Keep ignored signals ignored, for example under nohup.
             signal.signal(number, _cancel)
     signal.signal(signal.SIGUSR1, raise_halted)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     Thread(target=_exit_with_parent, daemon=True).start()
     with suppress(EOFError, OSError):
         while True:
             act, *items = pipe.recv()
             outcome: WorkResult = None, None
-            with suppress(Halted), breakable():
+            with suppress(Halted), allow_interruption():
                 outcome = act(*items)
             pipe.send(outcome)

@@ -20,18 +20,18 @@ def dump(data: Mapping[str, Any]) -> str:
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
-def status_data(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict[str, Any]:
+def status_data(report: StatusReport, source: str, assumptions: Sequence[str]) -> dict[str, Any]:
     """Serialize the result of ``ovnswap status``. A negative ``tolerates`` means that quorum is lost."""
     return {
         "apiVersion": API_VERSION,
         "kind": "Status",
         "source": source,
-        "inOrder": found.is_safe_to_change,
-        "change": found.change and asdict(found.change),
-        "databases": [_to_camel_case(row) for row in found.databases],
-        "nodes": [_to_camel_case(row) for row in found.nodes],
-        "copies": [{**_to_camel_case(copy), "database": copy.database.value} for copy in found.copies],
-        "findings": [check.as_dict() for check in found.findings],
+        "inOrder": report.is_safe_to_change,
+        "change": report.change and asdict(report.change),
+        "databases": [_to_camel_case(row) for row in report.databases],
+        "nodes": [_to_camel_case(row) for row in report.nodes],
+        "copies": [{**_to_camel_case(copy), "database": copy.database.value} for copy in report.copies],
+        "findings": [check.as_dict() for check in report.findings],
         "assumptions": list(assumptions),
     }
 
@@ -43,16 +43,16 @@ def _to_camel_case(row: DatabaseRow | NodeStatusRow | DatabaseCopy) -> dict[str,
 
 
 def plan_data(
-    one: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
+    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
 ) -> dict[str, Any]:
     """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` added.
 
     The ``define`` key is always None. It would hold the definition of a shell function, but no command needs one.
     """
     safe, commands, undo = (
-        compute_safe_points(one.steps),
-        step_command_lines(one.steps, view),
-        rollback_commands(one.steps, view),
+        compute_safe_points(plan.steps),
+        step_command_lines(plan.steps, view),
+        rollback_commands(plan.steps, view),
     )
     forecast = [
         {
@@ -70,4 +70,4 @@ def plan_data(
         for number, row in enumerate(rows, start=1)
     ]
     extra_fields = {"source": source, "assumptions": list(assumptions), "define": None, "forecast": forecast}
-    return {**one.as_dict(), **extra_fields}
+    return {**plan.as_dict(), **extra_fields}

@@ -42,13 +42,13 @@ class CommandLine:
 
     Attributes:
         until: The condition to wait for before the next command, or an instruction.
-        by_hand: Why a script cannot run the command (another node, a condition or a placeholder), or "" if it can.
-        is_instruction: Whether ``until`` is an instruction instead of a condition.
+        manual_reason: Why a script cannot run the command (another node, a condition or a placeholder), or "" if it
+        can. is_instruction: Whether ``until`` is an instruction instead of a condition.
     """
 
     command: str
     until: str = ""
-    by_hand: str = ""
+    manual_reason: str = ""
     is_instruction: bool = False
 
 

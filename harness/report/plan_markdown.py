@@ -23,7 +23,7 @@ from harness.procedures.steps import (
 )
 from harness.rehearsal.durations import estimate_durations, format_minutes
 from harness.report.plan_commands import CommandLine, rollback_commands, step_commands
-from harness.report.plan_markers import plan_mark, step_mark
+from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.text import check_lines
 from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
 from harness.runner.runner import can_roll_back
@@ -53,7 +53,7 @@ def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
                 )
             ]
         out += [""]
-    out += [plan_mark(plan), ""]
+    out += [plan_marker(plan), ""]
     commands, undo = step_commands(plan.steps, view), rollback_commands(plan.steps, view)
     steps = zip(rows, commands, compute_safe_points(plan.steps), undo, strict=True)
     return "\n".join(
@@ -77,15 +77,21 @@ def _step_section(
     number: int, row: StepForecast, lines: tuple[CommandLine, ...], safe: bool, undo: str, view: ClusterView
 ) -> list[str]:
     step = row.step
-    out = [f"## {number}. {escape_prose(step.title)}", step_mark(step, tuple(line.command for line in lines))]
+    out = [f"## {number}. {escape_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
     in_code_block = False
     for line in lines:
-        if line.by_hand or not in_code_block:
+        if line.manual_reason or not in_code_block:
             out += ["```"] if in_code_block else []
-            out += [f"{escape_prose(line.by_hand[0].upper() + line.by_hand[1:])}:"] if line.by_hand else []
+            out += (
+                [f"{escape_prose(line.manual_reason[0].upper() + line.manual_reason[1:])}:"]
+                if line.manual_reason
+                else []
+            )
             out.append("```bash")
         out.append(line.command)
-        in_code_block = not (line.until or line.by_hand)  # End the code block wherever the reader must check or act.
+        in_code_block = not (
+            line.until or line.manual_reason
+        )  # End the code block wherever the reader must check or act.
         out += [] if in_code_block else ["```"]
         hint = line.until if line.is_instruction else f"wait until {line.until}"
         out += [f"{escape_prose(hint[0].upper() + hint[1:])}."] if line.until else []
@@ -155,7 +161,7 @@ def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView)
     times = estimate_durations(plan, view)
     if times.seconds:
         waits = " and ".join(
-            f"{seconds:.0f} s in {name}" for name, seconds in zip(("nb", "sb"), times.waits, strict=False)
+            f"{seconds:.0f} s in {name}" for name, seconds in zip(("nb", "sb"), times.longest_stalls, strict=False)
         )
         yield f"The change takes about {format_minutes(times.total)}. Writes pause for up to {waits} (simulated)."
     if rows:

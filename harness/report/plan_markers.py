@@ -13,7 +13,7 @@ from harness.procedures.steps import Step
 STEP_CALL = re.compile(r"step (?P<number>\d+) (?P<arguments>.*)")
 
 
-def plan_mark(plan: Plan) -> str:
+def plan_marker(plan: Plan) -> str:
     """Return the hidden Markdown comment that describes the plan."""
     return (
         f"<!-- ovnswap plan {_to_json({**_identify_plan(plan), 'steps': [step.as_dict() for step in plan.steps]})} -->"
@@ -25,19 +25,21 @@ def _identify_plan(plan: Plan) -> dict[str, object]:
     return {key: value for key, value in plan.as_dict().items() if key in ("procedure", "verb", "old", "new", "order")}
 
 
-def step_mark(step: Step, typed: tuple[str, ...]) -> str:
-    """Return the hidden Markdown comment that stores a step, with a checksum of the step and its commands ``typed``."""
+def step_marker(step: Step, commands: tuple[str, ...]) -> str:
+    """Return the hidden Markdown comment that stores a step, with a checksum of the step and its commands
+    ``commands``.
+    """
     data = step.as_dict()
-    return f"<!-- ovnswap step {_to_json({**data, 'seal': compute_step_checksum(data, typed)})} -->"
+    return f"<!-- ovnswap step {_to_json({**data, 'seal': compute_step_checksum(data, commands)})} -->"
 
 
-def script_data(plan: Plan, typed: Sequence[str], text: str) -> list[str]:
+def script_data(plan: Plan, commands: Sequence[str], text: str) -> list[str]:
     """Return the comments that store the plan as data at the end of the script ``text``.
 
-    Each step is stored with a checksum that also covers its command in ``typed``.
+    Each step is stored with a checksum that also covers its command in ``commands``.
     """
     steps = [step.as_dict() for step in plan.steps]
-    sealed = [{**step, "seal": compute_step_checksum(step, [call])} for step, call in zip(steps, typed, strict=True)]
+    sealed = [{**step, "seal": compute_step_checksum(step, [call])} for step, call in zip(steps, commands, strict=True)]
     data = json.dumps(
         {**_identify_plan(plan), "steps": sealed, "rest": hash_helpers(script_commands(text))}, separators=(",", ":")
     )

@@ -19,7 +19,7 @@ from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, PlanPhase, RollNextPod, Step
 from harness.procedures.steps.projection import project_views
-from harness.rehearsal.durations import UNKNOWN, Durations
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
@@ -45,13 +45,21 @@ REQUIRED_FUNCTIONS = ("step", "phase", "note")
 
 
 def render_script(
-    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, times: Durations = UNKNOWN, lab: str = ""
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    view: ClusterView,
+    durations: Durations = UNKNOWN_DURATIONS,
+    lab: str = "",
 ) -> str:
     """Return the complete script. ``lab`` names the lab that the plan is for, if any.
 
     The script for a refused plan has no steps and exits with code 3.
     """
-    head = ["#!/bin/sh", *(f"# {line}" for line in header_lines(plan, rows, times, lab)), f"# digest:  {plan.digest}"]
+    head = [
+        "#!/bin/sh",
+        *(f"# {line}" for line in header_lines(plan, rows, durations, lab)),
+        f"# digest:  {plan.digest}",
+    ]
     if plan.refusals:
         refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
         return "\n".join([*head, *refused, "exit 3"]) + "\n"
@@ -70,12 +78,12 @@ def render_script(
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     commands = step_calls(plan.steps, view)
     helpers = required_functions(
-        commands, apart=bool(isolated_addresses(plan.steps)), nb_listed=nb_leader.is_required_at_start(view)
+        commands, can_split_leaders=bool(isolated_addresses(plan.steps)), nb_listed=nb_leader.is_required_at_start(view)
     )
     body = [helpers, *variable_assignments(plan.steps, view), *record]
     body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
     commands = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, commands, strict=True))
-    body += _step_lines(rows, commands, rollback_commands(plan.steps, view), times)
+    body += _step_lines(rows, commands, rollback_commands(plan.steps, view), durations)
     body.append(
         f"""[ "$next" -le {len(rows)} ] || {{ next=$steps; note done; say 'All {len(rows)} steps are done.'; }}"""
     )
@@ -124,24 +132,24 @@ def _manual_call(step: Step, lines: Sequence[CommandLine], view: ClusterView) ->
     """Return a call that runs or displays the step's literal commands. The operator verifies the result."""
     command = "; ".join(line.command for line in lines)
     if execution_node(step, command):
-        where = lines[0].by_hand
+        where = lines[0].manual_reason
         return f"person {word(f'{where[0].upper()}{where[1:]}, run:  {command}')}"
-    if by_hand := next((line.by_hand for line in lines if line.by_hand), ""):
+    if by_hand := next((line.manual_reason for line in lines if line.manual_reason), ""):
         return f"person {word(f'{by_hand}: {command}')}"
     return f"typed {word(command)} {word(step.done_when(view))}"
 
 
-def required_functions(used: Iterable[str], *, apart: bool = True, nb_listed: bool = True) -> str:
+def required_functions(used: Iterable[str], *, can_split_leaders: bool = True, nb_listed: bool = True) -> str:
     """Return only the shell functions that the commands in ``used`` need, to keep the script easy to review.
 
     Args:
-        apart: Whether two of the plan's nodes temporarily cannot reach each other.
+        can_split_leaders: Whether two of the plan's nodes temporarily cannot reach each other.
         nb_listed: Whether a pod can start only if its NODE_IPS lists the nb leader.
     """
     definitions = _load_functions()
     if not nb_listed:
         definitions = {name: text.replace("  keep_nb_listed || exit 0\n", "") for name, text in definitions.items()}
-    if not apart:
+    if not can_split_leaders:
         definitions = {**definitions, "trouble": definitions["trouble"].replace("  keep_together\n", "")}
     required, pending = set[str](), [*REQUIRED_FUNCTIONS, *_find_calls(" ".join(used))]
     while pending:

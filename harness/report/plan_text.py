@@ -10,7 +10,7 @@ from harness.cluster import DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.steps import CONTROLLER, PlanPhase, SetEnv, Step
-from harness.rehearsal.durations import UNKNOWN, Durations, format_clock, format_minutes
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,
@@ -53,23 +53,23 @@ def plan_lines(
     plan: Plan,
     rows: tuple[StepForecast, ...],
     commands: Sequence[Sequence[str]] = (),
-    times: Durations = UNKNOWN,
+    durations: Durations = UNKNOWN_DURATIONS,
     lab: str = "",
-    todo: Sequence[str] = (),
+    next_commands: Sequence[str] = (),
     *,
     details: bool = False,
 ) -> list[StyledLine]:
     """Format the header, the steps grouped by phase, and the digest.
 
     For a refused plan, return only the header unless ``details`` is set. ``commands`` are printed below their steps.
-    ``lab`` names the lab that the plan is for, if any, and ``todo`` lists the commands to run next.
+    ``lab`` names the lab that the plan is for, if any, and ``next_commands`` lists the commands to run next.
     """
-    lines = header_lines(plan, rows, times, lab, todo, details=details)
+    lines = header_lines(plan, rows, durations, lab, next_commands, details=details)
     if plan.refusals and not details:
         return lines
     lines += [
         StyledLine(""),
-        *_step_table(rows, times, commands, as_is=plan.procedure == ProcedureName.DOCUMENTED),
+        *_step_table(rows, durations, commands, as_is=plan.procedure == ProcedureName.DOCUMENTED),
         StyledLine(""),
     ]
     footer = [] if commands or plan.refusals else [StyledLine(DETAILS_FOOTER)]
@@ -77,10 +77,10 @@ def plan_lines(
 
 
 def summary_lines(
-    plan: Plan, rows: tuple[StepForecast, ...], times: Durations, lab: str = "", todo: Sequence[str] = ()
+    plan: Plan, rows: tuple[StepForecast, ...], durations: Durations, lab: str = "", next_commands: Sequence[str] = ()
 ) -> list[StyledLine]:
     """Format a one-screen summary, with one line per phase and the steps after which it is unsafe to stop."""
-    lines = header_lines(plan, rows, times, lab, todo)
+    lines = header_lines(plan, rows, durations, lab, next_commands)
     if plan.refusals:
         return lines
     steps, cells = [row.step for row in rows], list[tuple[str, ...]]()
@@ -88,7 +88,7 @@ def summary_lines(
         first, last = indexes[0], indexes[-1]
         part, after = rows[first : last + 1], rows[last].after
         worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
-        takes = format_clock(sum(times.seconds[first : last + 1])) if last < len(times.seconds) else "-"
+        takes = format_clock(sum(durations.seconds[first : last + 1])) if last < len(durations.seconds) else "-"
         tolerates = format_tolerance(replace(rows[last], during=worst))
         cells.append((_format_ranges(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
     unsafe = [number for number, safe in enumerate(compute_safe_points(steps), start=1) if not safe]
@@ -113,9 +113,9 @@ def _format_ranges(numbers: Iterable[int]) -> str:
 def header_lines(
     plan: Plan,
     rows: tuple[StepForecast, ...],
-    times: Durations,
+    durations: Durations,
     lab: str,
-    todo: Sequence[str] = (),
+    next_commands: Sequence[str] = (),
     *,
     details: bool = False,
 ) -> list[StyledLine]:
@@ -123,25 +123,27 @@ def header_lines(
 
     ``details`` adds the checks that passed and the reason for the order of the steps.
     """
-    duration = f", {format_minutes(times.total)}" if times.seconds and not times.stopped else ""
+    duration = f", {format_minutes(durations.total)}" if durations.seconds and not durations.stop_reason else ""
     procedure = "" if plan.procedure == ProcedureName.GUARDED else f", {plan.procedure} procedure"
     steps = format_count(len(rows), "step")
     state = "REFUSED by the preflight checks: " if plan.refusals else ""
     lines = _labeled_lines(
         "plan", f"{state}{subject(plan)}{procedure}: {steps}{duration}", "alarm" if state else "head"
     )
-    if todo:
+    if next_commands:
         lines += _labeled_lines("next", "rehearse the plan with fault injection, then apply it:")
-        lines += [StyledLine(f"  {line}") for line in todo]
+        lines += [StyledLine(f"  {line}") for line in next_commands]
     if lab:
         lines += _labeled_lines("lab", f"this plan is not for a real cluster ({lab})", "warning")
-    if times.stopped:
-        number = len(times.seconds) + 1
-        lines += _labeled_lines("time", f"the simulation failed at step {number}: {times.stopped}", "warning")
-    elif times.unknown:
-        lines += _labeled_lines("time", f"unknown: {times.unknown}")
-    if times.waits:
-        text = " and ".join(f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, times.waits, strict=True))
+    if durations.stop_reason:
+        number = len(durations.seconds) + 1
+        lines += _labeled_lines("time", f"the simulation failed at step {number}: {durations.stop_reason}", "warning")
+    elif durations.unavailable_reason:
+        lines += _labeled_lines("time", f"unknown: {durations.unavailable_reason}")
+    if durations.longest_stalls:
+        text = " and ".join(
+            f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, durations.longest_stalls, strict=True)
+        )
         lines += _labeled_lines("writes", f"pause for up to {text} (simulated; a real ovn-northd adds a few seconds)")
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")

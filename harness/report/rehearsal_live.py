@@ -41,9 +41,9 @@ class RehearsalLive:
         if self.is_enabled:
             self._live.stop()
 
-    def show(self, tally: RehearsalTally, seconds: float, left: str = "") -> None:
-        """Update the display. ``seconds`` is the elapsed time, and ``left`` describes the remaining time."""
-        self._tally, self._seconds, self._time_left = tally, seconds, left
+    def show(self, tally: RehearsalTally, seconds: float, time_left: str = "") -> None:
+        """Update the display. ``seconds`` is the elapsed time, and ``time_left`` describes the remaining time."""
+        self._tally, self._seconds, self._time_left = tally, seconds, time_left
 
     def render(self) -> RenderableType:
         """Render the current state of the display."""

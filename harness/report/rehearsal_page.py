@@ -24,24 +24,28 @@ from harness.util.quoting import clean
 
 
 def rehearsal_page(
-    found: Rehearsal, recordings: Sequence[Recording], steps: Sequence[Step] = (), baseline: Recording | None = None
+    rehearsal: Rehearsal, recordings: Sequence[Recording], steps: Sequence[Step] = (), baseline: Recording | None = None
 ) -> Page:
-    """Return the HTML report of the rehearsal result ``found``.
+    """Return the HTML report of the rehearsal result ``rehearsal``.
 
     ``recordings`` show its first failures. ``steps`` are the rehearsed plan, and ``baseline`` is its fault-free run.
     """
-    tally = found.tally
-    is_complete = found.complete and FAULTS.keys() <= set(found.troubles)
+    tally = rehearsal.tally
+    is_complete = rehearsal.complete and FAULTS.keys() <= set(rehearsal.troubles)
     result = (
-        "failed" if found.verdict == "failed" else "passed" if found.verdict == "passed" and is_complete else "partial"
+        "failed"
+        if rehearsal.verdict == "failed"
+        else "passed"
+        if rehearsal.verdict == "passed" and is_complete
+        else "partial"
     )
     facts = [
-        ("procedure", found.case.wanted.procedure),
-        ("plan digest", found.digest),
-        ("environment", found.where),
-        ("seed", "none (default schedule)" if found.case.seed is None else str(found.case.seed)),
-        ("runs", f"{tally.runs} of {found.total}"),
-        ("coverage", describe_coverage(tally, found.cells)),
+        ("procedure", rehearsal.case.wanted.procedure),
+        ("plan digest", rehearsal.digest),
+        ("environment", rehearsal.where),
+        ("seed", "none (default schedule)" if rehearsal.case.seed is None else str(rehearsal.case.seed)),
+        ("runs", f"{tally.runs} of {rehearsal.total}"),
+        ("coverage", describe_coverage(tally, rehearsal.cells)),
     ]
     facts += [(f"longest {METRIC_NAMES[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
     other_failures = tuple(
@@ -62,27 +66,29 @@ def rehearsal_page(
     faults = Table("Outcomes by fault type", headings, tuple(rows), frozenset(bad))
     runs = []
     for group, recording in zip(tally.failures, recordings, strict=False):
-        fault_counts = ", ".join(f"{name} {count}" for name, count in group.troubles.most_common())
+        fault_counts = ", ".join(f"{name} {count}" for name, count in group.fault_counts.most_common())
         times = "once" if group.count == 1 else f"{group.count} times"
-        shown = DisplayedRecording(recording, found.where, replay_command(group.shortest.case, found.options))
+        shown = DisplayedRecording(
+            recording, rehearsal.where, replay_command(group.shortest_run.case, rehearsal.options)
+        )
         runs.append(
             ReportRun(
-                f"{group.verdict.value}: {format_violation(group.shortest.reasons[0])}",
+                f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
                 (shown,),
                 f"{times} ({fault_counts})",
             )
         )
     if baseline is not None:
-        shown = DisplayedRecording(baseline, "simulated", replay_command(found.case, found.options))
+        shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options))
         runs.append(ReportRun("Baseline run without faults", (shown,)))
-    plan = Table("Steps of the plan", STEP_HEADINGS, tuple(step_rows(found, steps)))
+    plan = Table("Steps of the plan", STEP_HEADINGS, tuple(step_rows(rehearsal, steps)))
     return Page(
-        title=f"{subject(found.case)}, {found.case.wanted.procedure} procedure",
+        title=f"{subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
         verdict=result,
-        summary=verdict_line(found).removeprefix("verdict: "),
+        summary=verdict_line(rehearsal).removeprefix("verdict: "),
         facts=tuple(facts),
-        replay=(found.options.typed or replay_command(found.case, found.options),),
+        replay=(rehearsal.options.command_line or replay_command(rehearsal.case, rehearsal.options),),
         tables=tuple(table for table in (failure_table, plan, faults) if table.rows),
         runs=tuple(runs),
-        notes=(f"The rehearsal stopped early: {found.stopped}",) if found.stopped else (),
+        notes=(f"The rehearsal stopped early: {rehearsal.stopped}",) if rehearsal.stopped else (),
     )

@@ -22,7 +22,7 @@ from harness.rehearsal.campaign import (
 )
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_data
+from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_metrics_data
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report.wording import format_count
@@ -64,34 +64,42 @@ def subject(case: Case) -> str:
     return case.wanted.subject
 
 
-def replay_command(case: Case, words: ReplayArguments, backend: str = "sim") -> str:
+def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str = "sim") -> str:
     """Return the command that replays ``case`` and prints its event log."""
     is_script = case.wanted.procedure == ProcedureName.SCRIPT
-    is_from_file = is_script or words.subject != subject(case)
-    line = ["ovnswap", "rehearse", *([words.subject] if is_from_file else case.wanted.subject_arguments)]
+    is_from_file = is_script or replay_arguments.subject != subject(case)
+    line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.wanted.subject_arguments)]
     line += ["--as-is"] if is_script else []
-    if words.node:
-        line += ["--node", words.node]
-    line += ["--verb", words.verb] if words.verb else []
+    if replay_arguments.node:
+        line += ["--node", replay_arguments.node]
+    line += ["--verb", replay_arguments.verb] if replay_arguments.verb else []
     if not is_from_file:
         line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != ProcedureName.GUARDED else []
         line += ["--accept-stall"] * case.wanted.accept_stall + ["--reconcile"] * case.wanted.mend
     spec = case.spec  # Add options only for values that differ from DEFAULT_LAB.
-    for name in words.froms:
+    for name in replay_arguments.cluster_files:
         line += ["--from", name]
-    if words.froms:
-        line += ["--node-ips", words.node_ips] if words.node_ips else []
-    elif not words.own:
-        line += ["--members", str(spec.members)] if words.own is False or spec.members != DEFAULT_LAB.members else []
+    if replay_arguments.cluster_files:
+        line += ["--node-ips", replay_arguments.node_ips] if replay_arguments.node_ips else []
+    elif not replay_arguments.uses_original_cluster:
+        line += (
+            ["--members", str(spec.members)]
+            if replay_arguments.uses_original_cluster is False or spec.members != DEFAULT_LAB.members
+            else []
+        )
         line += ["--spares", str(spec.spares)] if spec.spares != DEFAULT_LAB.spares else []
     for fault, node in spec.begin:
         line += ["--initial-fault", f"{fault}@{node}"]
     is_randomized = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
-    uses_current_releases = not (words.froms or case.hits or is_randomized)
+    uses_current_releases = not (replay_arguments.cluster_files or case.hits or is_randomized)
     # A fault-free run would otherwise default to the releases in use.
     defaults = {} if uses_current_releases else DEFAULT_LAB.versions.options()
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
-        line += [option, release] if release != defaults.get(option) or option in words.typed.split() else []
+        line += (
+            [option, release]
+            if release != defaults.get(option) or option in replay_arguments.command_line.split()
+            else []
+        )
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
     line += ["--other-leader"] if case.moved else []
     if backend != "sim":
@@ -104,7 +112,7 @@ def replay_command(case: Case, words: ReplayArguments, backend: str = "sim") -> 
     line += ["--no-faults"] if not case.hits and "--replay-schedule" not in line else []
     for planned in case.hits:
         line += ["--at", str(planned)]
-    return shlex.join([*line, *(["--", *words.arguments] if words.arguments else [])])
+    return shlex.join([*line, *(["--", *replay_arguments.arguments] if replay_arguments.arguments else [])])
 
 
 def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
@@ -115,27 +123,28 @@ def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
     return f"{total:,} runs ({total // schedules:,} {kinds[pairs]} under {schedules} schedules each)"
 
 
-def estimate_lines(asked: RehearsalRequest, cases: RehearsalCases) -> list[str]:
+def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str]:
     """Return the number of runs and the expected duration, and how to get a result sooner."""
-    runs, estimate = cases.limit(asked.runs).total, cases.estimate
+    runs, estimate = cases.limit(request.runs).total, cases.estimate
     basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
     basis += ", compiled simulator" if compiled.is_loaded("harness.rehearsal.single_run") else ""
-    basis += ", on this machine instead of the Dask workers" if asked.pool is not None else ""
+    basis += ", on this machine instead of the Dask workers" if request.pool is not None else ""
     subject = "1 run takes" if runs == 1 else f"{runs:,} runs take"
     lines = [f"expected: {subject} about {format_rough_duration(max(estimate.seconds(runs), 1))} ({basis})"]
-    if asked.budget is not None:
-        return [*lines, f"limit: --time-budget stops the rehearsal after {format_rough_duration(asked.budget)}"]
-    if cases.cells < runs and not asked.pairs:
+    if request.budget is not None:
+        return [*lines, f"limit: --time-budget stops the rehearsal after {format_rough_duration(request.budget)}"]
+    if cases.fault_step_combinations < runs and not request.pairs:
         first = (
-            f"the first round ({cases.cells:,} runs) takes about {format_rough_duration(estimate.seconds(cases.cells))}"
+            f"the first round ({cases.fault_step_combinations:,} runs) takes about "
+            f"{format_rough_duration(estimate.seconds(cases.fault_step_combinations))}"
         )
-        lines.append(f"faster: {first}; use --runs {cases.cells} to stop there, or set --time-budget")
+        lines.append(f"faster: {first}; use --runs {cases.fault_step_combinations} to stop there, or set --time-budget")
     return lines
 
 
 def _command_for_first_round(rehearsal: Rehearsal) -> str:
     """Return the user's command with its limits replaced by enough runs to try every fault type at every step."""
-    tokens, arguments = iter(shlex.split(rehearsal.options.typed)), list[str]()
+    tokens, arguments = iter(shlex.split(rehearsal.options.command_line)), list[str]()
     for argument in tokens:
         if argument in ("--runs", "--time-budget", "--faults"):
             next(tokens, None)
@@ -143,29 +152,33 @@ def _command_for_first_round(rehearsal: Rehearsal) -> str:
             arguments.append(argument)
     if not rehearsal.pairs:
         arguments += ["--runs", str(rehearsal.cells // max(1, len(rehearsal.troubles)) * len(fault_catalogue.FAULTS))]
-    return shlex.join(arguments) if rehearsal.options.typed else f"rerun with {shlex.join(arguments) or 'no limit'}"
+    return (
+        shlex.join(arguments) if rehearsal.options.command_line else f"rerun with {shlex.join(arguments) or 'no limit'}"
+    )
 
 
-def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
+def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     """Format the verdict, any coverage gaps, the failures with their replay commands, and the worst metrics.
 
     ``details`` adds the event log of each failure and a table of outcomes by fault type.
     """
-    tally = found.tally
-    lines, passed = [verdict_line(found)], tally.runs and not tally.failed_runs
-    if passed and (gaps := _describe_gaps(found)):
-        lines += [f"missing: {gaps}", f"next: {_command_for_first_round(found)}"]
+    tally = rehearsal.tally
+    lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
+    if passed and (gaps := _describe_gaps(rehearsal)):
+        lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
         lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.words)}"]
-        lines += [f"    {line}" for line in event_log_lines(failure.shortest)] if details else []
-        lines += [f"  replay: {replay_command(failure.shortest.case, found.options)}"]
-        lines += [f"  ovsdb:  {replay_command(failure.shortest.case, found.options, 'ovsdb')}"] if details else []
+        lines += [f"    {line}" for line in event_log_lines(failure.shortest_run)] if details else []
+        lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
+        lines += (
+            [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"] if details else []
+        )
     omitted = len(tally.failures) - MAX_TRACED_FAILURES
     lines += ["", f"{format_count(omitted, 'more failure')} not shown; use -o json to list all"] if omitted > 0 else []
-    lines += ["", *_metric_lines(found, details=details)]
+    lines += ["", *_metric_lines(rehearsal, details=details)]
     if not details:
         return [*lines, "more: use -v to show the outcomes for each fault type"]
     return [*lines, "", *fault_table(tally), *attributed_failure_lines(tally)]
@@ -191,10 +204,10 @@ def _metric_lines(rehearsal: Rehearsal, *, details: bool) -> Iterator[str]:
         "outcomes: "
         f"{', '.join(f'{tally.verdicts[v]} {VERDICT_NAMES[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}"
     )
-    if determinism.chosen:
+    if determinism.selected_runs:
         yield (
-            f"repeated: {determinism.run} of {determinism.chosen} selected runs, "
-            f"{determinism.identical} with the same result"
+            f"repeated: {determinism.repeated_runs} of {determinism.selected_runs} selected runs, "
+            f"{determinism.identical_runs} with the same result"
         )
     for mismatch in determinism.differing[:MAX_TRACED_FAILURES]:
         yield f"  different result: {' '.join(map(str, mismatch.case.hits)) or 'no fault'}, {mismatch.case.source}"
@@ -216,9 +229,9 @@ def _describe_gaps(rehearsal: Rehearsal) -> str:
     return ""
 
 
-def describe_coverage(tally: RehearsalTally, cells: int) -> str:
+def describe_coverage(tally: RehearsalTally, fault_step_combinations: int) -> str:
     """Describe how many of the (step, fault type) combinations were tested."""
-    return f"{len(tally.tried)} of {cells} combinations of step and fault type"
+    return f"{len(tally.tried)} of {fault_step_combinations} combinations of step and fault type"
 
 
 class TimeLeft:
@@ -233,26 +246,28 @@ class TimeLeft:
         self._samples: deque[tuple[int, float]] = deque()
         self.text = ""
 
-    def update(self, made: int, seconds: float) -> None:
-        self._samples.append((made, seconds))
-        while len(self._samples) > 2 and 2 * self._samples[1][0] <= made:
+    def update(self, completed_runs: int, seconds: float) -> None:
+        self._samples.append((completed_runs, seconds))
+        while len(self._samples) > 2 and 2 * self._samples[1][0] <= completed_runs:
             self._samples.popleft()
         earlier_runs, earlier_seconds = self._samples[0]
-        if made - earlier_runs >= MIN_RUNS_FOR_RATE and seconds > earlier_seconds:
-            remaining = (self._runs - made) * (seconds - earlier_seconds) / (made - earlier_runs)
+        if completed_runs - earlier_runs >= MIN_RUNS_FOR_RATE and seconds > earlier_seconds:
+            remaining = (self._runs - completed_runs) * (seconds - earlier_seconds) / (completed_runs - earlier_runs)
             remaining = (
                 remaining if self._deadline is None else min(remaining, max(self._deadline - time.monotonic(), 0.0))
             )
             self.text = f", about {format_rough_duration(remaining)} left"
 
 
-def progress_line(tally: RehearsalTally, runs: int, cells: int, seconds: float, left: str = "") -> str:
+def progress_line(
+    tally: RehearsalTally, runs: int, fault_step_combinations: int, seconds: float, time_left: str = ""
+) -> str:
     """Format the progress of a rehearsal as one line."""
     rate = tally.runs / seconds if seconds else 0
-    parts = [f"{tally.runs}/{runs} runs, {rate:.1f} per second{left}, {tally.failed_runs} failed"]
+    parts = [f"{tally.runs}/{runs} runs, {rate:.1f} per second{time_left}, {tally.failed_runs} failed"]
     if tally.by_invariant:
         parts.append(" ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items())))
-    parts.append(describe_coverage(tally, cells))
+    parts.append(describe_coverage(tally, fault_step_combinations))
     return "; ".join([*parts, *format_worst_metrics(tally)])
 
 
@@ -271,9 +286,9 @@ def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
     lines = ["", "failures attributed to the fault, not to the procedure (see docs/how-to/rehearse.md):"]
     for failure in tally.attributed_failures:
         faults = _list_faults(failure)
-        first = ", ".join(str(fault) for fault in failure.shortest.case.hits)
+        first = ", ".join(str(fault) for fault in failure.shortest_run.case.hits)
         lines.append(f"    {_format_count(failure.count)} ({faults}), for example at {first}: {clean(failure.words)}")
-        lines.append(f"        {failure.excuse}")
+        lines.append(f"        {failure.attribution_reason}")
     return lines
 
 
@@ -283,28 +298,30 @@ def _format_count(count: int) -> str:
 
 def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
     """List the faults that cause ``failure``, with counts. For pairs or without ``details``, list the most frequent."""
-    pairs = any("," in name for name in failure.troubles)
-    most_common = failure.troubles.most_common(MAX_FAULTS_LISTED if pairs or not details else None)
+    pairs = any("," in name for name in failure.fault_counts)
+    most_common = failure.fault_counts.most_common(MAX_FAULTS_LISTED if pairs or not details else None)
     parts = [f"{name.replace(', ', ' + ')} {count}" for name, count in most_common]
-    more = len(failure.troubles) - len(most_common)
+    more = len(failure.fault_counts) - len(most_common)
     return ", ".join([*parts, f"{more} more {'pair' if pairs else 'fault type'}{'s' * (more > 1)}"] if more else parts)
 
 
-def verdict_line(found: Rehearsal) -> str:
-    head = "verdict: interrupted:" if is_interrupted(found.stopped) else "verdict:"
-    tally = found.tally
-    if found.again.differing:
-        differences = f"{len(found.again.differing)} of {found.again.run} repeated runs gave a different result"
+def verdict_line(rehearsal: Rehearsal) -> str:
+    head = "verdict: interrupted:" if is_interrupted(rehearsal.stopped) else "verdict:"
+    tally = rehearsal.tally
+    if rehearsal.again.differing:
+        differences = (
+            f"{len(rehearsal.again.differing)} of {rehearsal.again.repeated_runs} repeated runs gave a different result"
+        )
         return f"{head} NOT DETERMINISTIC: {differences}, so these results are unreliable. Please report this bug"
     if not tally.runs:
         return f"{head} inconclusive: no run finished"
     if not tally.effective_runs:
         return f"{head} inconclusive: none of the injected faults had an effect"
-    prefix = "" if found.complete and tally.runs == found.total else f"{tally.runs:,} of "
-    tried = f"{prefix}{describe_fault_plans(found.total, found.pairs, found.schedules)} tried"
-    if coverage_extent(len(tally.tried), found.cells, found.stopped) == FIRST_ROUND:
+    prefix = "" if rehearsal.complete and tally.runs == rehearsal.total else f"{tally.runs:,} of "
+    tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
+    if coverage_extent(len(tally.tried), rehearsal.cells, rehearsal.stopped) == FIRST_ROUND:
         tried = f"first round complete ({tried})"
-    if _describe_gaps(found) and not tally.failed_runs:
+    if _describe_gaps(rehearsal) and not tally.failed_runs:
         tried = f"incomplete: {tried}"
     attributed = tally.verdicts[Verdict.LAID]
     suffix = f"; in {attributed} of them, the fault also breaks a cluster without the procedure" if attributed else ""
@@ -365,29 +382,29 @@ def event_log_lines(summary: RunSummary) -> Iterator[str]:
     )
 
 
-def rehearsal_data(found: Rehearsal) -> dict[str, Any]:
-    tally, request = found.tally, found.case.wanted
+def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
+    tally, request = rehearsal.tally, rehearsal.case.wanted
     return {
         "apiVersion": API_VERSION,
         "kind": "Rehearsal",
         "procedure": request.procedure,
-        "subject": subject(found.case),
-        "planDigest": found.digest,
-        "where": found.where,
-        "seed": found.case.seed,
+        "subject": subject(rehearsal.case),
+        "planDigest": rehearsal.digest,
+        "where": rehearsal.where,
+        "seed": rehearsal.case.seed,
         "runs": tally.runs,
-        "singleFaults": 0 if found.pairs else found.total // found.schedules,
-        "faultPlans": found.pairs + " pairs" if found.pairs else "single faults",
-        "schedules": found.schedules,
-        "runsThereAre": found.total,
-        "again": determinism_data(found.again),
-        "places": found.places,
-        "seconds": round(found.seconds, 1),
-        "partial": found.stopped or None,
-        "coverage": {"cellsTried": len(tally.tried), "cells": found.cells},
-        "faultsChosen": list(found.troubles),
+        "singleFaults": 0 if rehearsal.pairs else rehearsal.total // rehearsal.schedules,
+        "faultPlans": rehearsal.pairs + " pairs" if rehearsal.pairs else "single faults",
+        "schedules": rehearsal.schedules,
+        "runsThereAre": rehearsal.total,
+        "again": determinism_data(rehearsal.again),
+        "places": rehearsal.places,
+        "seconds": round(rehearsal.seconds, 1),
+        "partial": rehearsal.stopped or None,
+        "coverage": {"cellsTried": len(tally.tried), "cells": rehearsal.cells},
+        "faultsChosen": list(rehearsal.troubles),
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
-        "worst": worst_data(tally),
+        "worst": worst_metrics_data(tally),
         "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
         "faults": {
             name: {
@@ -396,9 +413,9 @@ def rehearsal_data(found: Rehearsal) -> dict[str, Any]:
             }
             for name, counts in tally.by_fault.items()
         },
-        "failing": [_failure_data(failure, found.options) for failure in tally.failures],
+        "failing": [_failure_data(failure, rehearsal.options) for failure in tally.failures],
         "laidToTheFault": [
-            {**_failure_data(attributed, found.options), "excuse": attributed.excuse}
+            {**_failure_data(attributed, rehearsal.options), "excuse": attributed.attribution_reason}
             for attributed in tally.attributed_failures
         ],
     }
@@ -409,8 +426,8 @@ def _failure_data(failure: FailureGroup, options: ReplayArguments) -> dict[str, 
         "verdict": failure.verdict.value,
         "what": failure.words,
         "count": failure.count,
-        "faults": dict(failure.troubles),
-        **summary_data(failure.shortest, options),
+        "faults": dict(failure.fault_counts),
+        **summary_data(failure.shortest_run, options),
     }
 
 

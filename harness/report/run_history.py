@@ -9,14 +9,14 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.recording import (
-    Lane,
     Margin,
-    Mark,
     MarkKind,
     RecordedAttempt,
     RecordedStep,
     Recording,
     ServerState,
+    ServerTimeline,
+    TimelineEvent,
 )
 from harness.executors import LAB_BACKENDS
 from harness.procedures.steps import from_dict
@@ -31,11 +31,13 @@ VERDICT_BY_END_EVENT = {"finished": "done", "stopped": "stopped", "interrupted":
 
 @dataclass(frozen=True, slots=True)
 class PastRun:
-    """A run read from a journal. ``about`` is its start event, and ``clock`` holds each step's start time in UTC."""
+    """A run read from a journal. ``start_event`` is its start event, and ``step_start_times`` holds each step's start
+    time in UTC.
+    """
 
-    about: Event
+    start_event: Event
     steps: tuple[RecordedStep, ...]
-    clock: tuple[str, ...]
+    step_start_times: tuple[str, ...]
     verdict: str
     reasons: tuple[str, ...]
     events: tuple[Event, ...]
@@ -43,7 +45,7 @@ class PastRun:
     @property
     def subject(self) -> str:
         """Return the run's operation (such as ``remove``) and its nodes, if the journal records them."""
-        start_event = self.about
+        start_event = self.start_event
         spare = f" with {start_event['spare']}" if start_event.get("spare") else ""
         return clean(
             f"{start_event['verb']} {start_event.get('node', '?')}{spare}" if "verb" in start_event else "a run"
@@ -100,7 +102,7 @@ def past_run_lines(events: Sequence[Event]) -> list[str]:
     lines = [f"{run.verdict}: {run.subject}"]
     lines += [f"{title + ':':<9}{value}" for title, value in _summary_fields(run)]
     rows = []
-    for step, time in zip(run.steps, run.clock, strict=True):
+    for step, time in zip(run.steps, run.step_start_times, strict=True):
         took = "-" if step.ended is None else f"{step.ended - step.started:.0f} s"
         rows.append((time or f"{step.started:.0f} s", str(step.number), step.outcome, took, clean(step.title)))
     lines += align_columns((("TIME", "#", "OUTCOME", "TOOK", "STEP"), *rows)) if rows else ["no step was started"]
@@ -109,7 +111,7 @@ def past_run_lines(events: Sequence[Event]) -> list[str]:
 
 def _summary_fields(run: PastRun) -> list[tuple[str, str]]:
     """Return (label, value) pairs for the run's command, user, host, cluster and backups."""
-    fields = {**run.about, **next((event for event in run.events if event["event"] == "identity"), {})}
+    fields = {**run.start_event, **next((event for event in run.events if event["event"] == "identity"), {})}
     titles = {"command": "command", "by": "who", "on": "host", "as": "user", "cluster": "cluster"}
     facts = [(title, str(fields[key])) for title, key in titles.items() if fields.get(key)]
     for event in run.events:
@@ -129,11 +131,11 @@ def is_lab_run(run_id: str) -> bool:
 def past_run_page(events: Sequence[Event], path: Path) -> Page:
     """Build the HTML report of the last run. Journals from the first release do not record the servers' Raft roles."""
     run = last_run(events)
-    facts = (("started", str(run.about.get("time", "unknown"))), ("journal", str(path)), *_summary_fields(run))
+    facts = (("started", str(run.start_event.get("time", "unknown"))), ("journal", str(path)), *_summary_fields(run))
     return Page(
         title=run.subject,
         verdict=run.verdict,
-        summary=f"{len(run.steps)} of {run.about.get('steps', '?')} steps",
+        summary=f"{len(run.steps)} of {run.start_event.get('steps', '?')} steps",
         facts=facts,
         replay=(),
         notes=tuple(clean(reason) for reason in run.reasons),
@@ -162,14 +164,16 @@ def _build_recording(run: PastRun) -> Recording:
     times = [float(event["at"]) for event in run.events if isinstance(event.get("at"), int | float)]
     bad = run.verdict not in ("done", "refused", STOPPED_ON_REQUEST, "interrupted")
     return Recording(
-        backend=str(run.about.get("run_id", "")).partition("-")[0],
+        backend=str(run.start_event.get("run_id", "")).partition("-")[0],
         verdict=run.verdict,
         reasons=run.reasons,
-        began=min(times, default=0.0),
+        started=min(times, default=0.0),
         ended=max(times, default=0.0),
-        attempts=(RecordedAttempt(run.steps, int(run.about.get("steps", len(run.steps))), run.verdict),),
-        lanes=tuple(Lane(database, node, hosts[node], tuple(state)) for (database, node), state in lanes.items()),
+        attempts=(RecordedAttempt(run.steps, int(run.start_event.get("steps", len(run.steps))), run.verdict),),
+        server_timelines=tuple(
+            ServerTimeline(database, node, hosts[node], tuple(state)) for (database, node), state in lanes.items()
+        ),
         margins={database: tuple(values) for database, values in margins.items()},
-        marks=(Mark(max(times, default=0.0), MarkKind.BAD, run.verdict),) if bad else (),
-        labels={host: node for node, host in hosts.items()},
+        marks=(TimelineEvent(max(times, default=0.0), MarkKind.BAD, run.verdict),) if bad else (),
+        node_names={host: node for node, host in hosts.items()},
     )

@@ -28,13 +28,13 @@ class RunOutcome:
 
     Attributes:
         end: The final cluster state, or None if it was not read.
-        lowest: The lowest number of failures that each database could tolerate during the run.
-        announced: The plan's forecast of ``lowest``.
+        lowest_tolerance: The lowest number of failures that each database could tolerate during the run.
+        forecast_tolerance: The plan's forecast of ``lowest_tolerance``.
         recorder: The recorded events of the run.
     """
 
     plan: Plan
-    where: str
+    cluster_description: str
     backend: str
     steps: tuple[RecordedStep, ...]
     seconds: float
@@ -44,22 +44,22 @@ class RunOutcome:
     error: OvnswapError | None = None
     history: History | None = None
     end: EndCheckResult | None = None
-    lowest: Mapping[str, int] = field(default_factory=dict)
-    announced: Mapping[str, int] = field(default_factory=dict)
+    lowest_tolerance: Mapping[str, int] = field(default_factory=dict)
+    forecast_tolerance: Mapping[str, int] = field(default_factory=dict)
     recorder: RunRecorder | None = None
 
     @property
     def failures(self) -> tuple[str, ...]:
         """Return the unexpected outages, lost writes and violations of the final state."""
-        outages = tuple(message for message, predicted in self.outages.items() if not predicted)
+        outages = tuple(message for message, predicted in self.quorum_loss_messages.items() if not predicted)
         return (*outages, *self.end.lost, *self.end.violations) if self.end is not None else outages
 
     @property
-    def outages(self) -> dict[str, bool]:
+    def quorum_loss_messages(self) -> dict[str, bool]:
         """Return one message for each database that lost quorum. Its value is whether the plan predicted the loss."""
         messages = {}
-        for name in (name for name, lowest in self.lowest.items() if lowest < 0):
-            predicted = self.announced.get(name, -1) < 0
+        for name in (name for name, lowest in self.lowest_tolerance.items() if lowest < 0):
+            predicted = self.forecast_tolerance.get(name, -1) < 0
             suffix = "as the plan predicted" if predicted else "which the plan did not predict"
             messages[f"{name} temporarily lost quorum, {suffix}"] = predicted
         return messages
@@ -102,10 +102,13 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         lines += ["lab:     this run used a lab; use --backend kube to change a real cluster"]
     if run.history is not None:
         lines += client_lines(run.history, run.end)
-    if run.lowest:
-        worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest.items())
+    if run.lowest_tolerance:
+        worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
         lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
-    lines += [f"{'outage: ' if predicted else 'OUTAGE: '} {message}" for message, predicted in run.outages.items()]
+    lines += [
+        f"{'outage: ' if predicted else 'OUTAGE: '} {message}"
+        for message, predicted in run.quorum_loss_messages.items()
+    ]
     for step, recorded in zip(run.plan.steps, run.steps, strict=False):
         if (
             isinstance(step, Backup)
@@ -131,11 +134,13 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
         return lines
     if end.lost:
         lines += [f"LOST:    {'; '.join(map(clean, end.lost))}"]
-    elif end.unchecked:
-        lines += [f"client:  not checked for lost writes: no member of {' or '.join(end.unchecked)} responded"]
+    elif end.unchecked_databases:
+        lines += [
+            f"client:  not checked for lost writes: no member of {' or '.join(end.unchecked_databases)} responded"
+        ]
     else:
         lines += ["client:  no acknowledged write was lost"]
-    return [*lines, *(f"note:    {clean(text)}" for text in end.apart)]
+    return [*lines, *(f"note:    {clean(text)}" for text in end.abandoned_rows)]
 
 
 def end_lines(end: EndCheckResult) -> list[str]:
@@ -175,7 +180,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         for database in DATABASES:
             rows, stall = len(history.acknowledged(database)), round(history.longest_stall(database), 3)
             client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
-        client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked)}
+        client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked_databases)}
     final_state = end and {
         "members": {name: list(members) for name, members in end.members.items()},
         "leaders": dict(end.leaders),
@@ -189,7 +194,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "outcome": run.verdict,
         "exitCode": int(run.exit_code),
         "backend": run.backend,
-        "where": run.where,
+        "where": run.cluster_description,
         "began": run.began,
         "ended": run.ended,
         "clusterSeconds": round(run.seconds, 3),
@@ -198,13 +203,13 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "plan": run.plan.as_dict(),
         "steps": steps,
         "client": client or None,
-        "lowestMargin": dict(run.lowest),
+        "lowestMargin": dict(run.lowest_tolerance),
         "end": final_state,
     }
 
 
-def outcome_page(run: RunOutcome, typed: str) -> Page:
-    """Build the HTML report of ``run``, regardless of its outcome. ``typed`` is the command that started it."""
+def outcome_page(run: RunOutcome, command_line: str) -> Page:
+    """Build the HTML report of ``run``, regardless of its outcome. ``command_line`` is the command that started it."""
     first, *lines = outcome_lines(run)
     subject = short_subject(run.plan)
     recorder, reasons = run.recorder or RunRecorder(), run.failures
@@ -216,24 +221,26 @@ def outcome_page(run: RunOutcome, typed: str) -> Page:
         recorder.record_event(last, kind, f"{run.verdict}: {run.error.seen}")
     recording = recorder.recording(run.backend, run.verdict, reasons, run.history)
     # A run can complete despite a temporary loss of quorum.
-    lost_quorum = " and ".join(name for name, value in run.lowest.items() if value < 0)
+    lost_quorum = " and ".join(name for name, value in run.lowest_tolerance.items() if value < 0)
     facts = [
-        ("command", typed),
-        ("environment", run.where),
+        ("command", command_line),
+        ("environment", run.cluster_description),
         ("procedure", run.plan.procedure),
         ("plan digest", run.plan.digest),
         ("started", run.began),
         ("ended", run.ended),
         ("journal", run.journal),
     ]
-    facts += [(f"fewest failures tolerated in {name}", format_margin(value)) for name, value in run.lowest.items()]
+    facts += [
+        (f"fewest failures tolerated in {name}", format_margin(value)) for name, value in run.lowest_tolerance.items()
+    ]
     return Page(
         title=f"{subject}, {run.plan.procedure} procedure",
         verdict=STOPPED_ON_REQUEST if run.exit_code is ExitCode.STOPPED_SAFE else run.verdict,
         summary=(first.partition("; ")[2] or first) + (lost_quorum and f"; {lost_quorum} temporarily lost quorum"),
         facts=tuple(facts),
         tables=(summary_table(lines),),
-        runs=(ReportRun("Run details", (DisplayedRecording(recording, run.where),)),),
+        runs=(ReportRun("Run details", (DisplayedRecording(recording, run.cluster_description),)),),
     )
 
 

@@ -22,8 +22,8 @@ SETTLE_TIMEOUT = 120.0
 class EndCheckResult:
     """The end state of a run: each database's members and leader, health problems, violations and lost rows.
 
-    ``apart`` describes the rows that were written to an abandoned cluster, and where they are stored. ``unchecked``
-    lists the databases whose rows could not be read, because no live member responded.
+    ``abandoned_rows`` describes the rows that were written to an abandoned cluster, and where they are stored.
+    ``unchecked_databases`` lists the databases whose rows could not be read, because no live member responded.
     """
 
     members: Mapping[str, tuple[str, ...]]
@@ -31,11 +31,11 @@ class EndCheckResult:
     problems: tuple[str, ...]
     violations: tuple[str, ...]
     lost: tuple[str, ...]
-    unchecked: tuple[str, ...] = ()
-    apart: tuple[str, ...] = ()
+    unchecked_databases: tuple[str, ...] = ()
+    abandoned_rows: tuple[str, ...] = ()
 
 
-def settle(executor: LabExecutor) -> None:
+def wait_until_settled(executor: LabExecutor) -> None:
     """Wait up to :data:`SETTLE_TIMEOUT` until both databases are healthy and the ovn-central pods are Ready.
 
     A pod is not Ready while its servers are joining. A timeout is ignored, because :func:`check_end_state` reports the
@@ -86,8 +86,8 @@ def check_end_state(
         problems=tuple(health.all_problems(end.view)),
         violations=tuple(others),
         lost=lost,
-        apart=tuple(_describe_abandoned_rows(end, monitor)),
-        unchecked=tuple(
+        abandoned_rows=tuple(_describe_abandoned_rows(end, monitor)),
+        unchecked_databases=tuple(
             db.value
             for db in DATABASES
             if not any(server[0] is db for server, rows in rows_by_server if rows is not None)

@@ -77,7 +77,7 @@ class FileJournal:
             self._failing = True
         self._has_started = self._has_started or event == "step"
 
-    def note(self, event: str, **values: Any) -> None:
+    def record_without_timestamp(self, event: str, **values: Any) -> None:
         """Write an event for reports, without a timestamp. Unlike :meth:`record`, do not sync or raise OSError."""
         with suppress(OSError):
             self._write({"event": event, **values})

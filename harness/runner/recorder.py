@@ -10,15 +10,15 @@ from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.forecast import Standing
 from harness.cluster.recording import (
-    Lane,
     Margin,
-    Mark,
     MarkKind,
     RecordedAttempt,
     RecordedMessage,
     RecordedStep,
     Recording,
     ServerState,
+    ServerTimeline,
+    TimelineEvent,
 )
 from harness.runner import Progress
 
@@ -49,7 +49,7 @@ class RunRecorder:
         self._attempts: list[RecordedAttempt] = []
         self._steps: list[RecordedStep] = []
         self._total = 0
-        self._marks: list[Mark] = []
+        self._marks: list[TimelineEvent] = []
         self._messages: list[RecordedMessage] = []
 
     # -- events -------------------------------------------------------------------------------------------------
@@ -74,7 +74,7 @@ class RunRecorder:
                     self._note("server", **server, **asdict(now))
             members, line = health.member_hosts(view, database), self._margins[database]
             servers = Standing(members, health.running_hosts(view, database)).margin if members else None
-            if not line or line[-1].servers != servers:
+            if not line or line[-1].tolerated_failures != servers:
                 line.append(Margin(view.at, servers))
                 self._note("margin", database=database.value, at=view.at, servers=servers)
 
@@ -88,17 +88,17 @@ class RunRecorder:
         elif progress.kind in ("done", "skipped", "failed"):
             self._steps[-1] = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
 
-    def end_attempt(self, words: str) -> None:
-        """Finish recording the current execution of the plan. ``words`` describes its result."""
-        self._attempts.append(RecordedAttempt(tuple(self._steps), self._total, words))
+    def end_attempt(self, description: str) -> None:
+        """Finish recording the current execution of the plan. ``description`` describes its result."""
+        self._attempts.append(RecordedAttempt(tuple(self._steps), self._total, description))
         self._steps.clear()
 
-    def record_event(self, at: float, kind: MarkKind, words: str) -> None:
-        self._marks.append(Mark(at, kind, words))
+    def record_event(self, at: float, kind: MarkKind, description: str) -> None:
+        self._marks.append(TimelineEvent(at, kind, description))
 
-    def record_message(self, letter: RecordedMessage) -> None:
+    def record_message(self, message: RecordedMessage) -> None:
         """Record a message between two servers."""
-        self._messages.append(letter)
+        self._messages.append(message)
 
     @property
     def steps(self) -> tuple[RecordedStep, ...]:
@@ -114,22 +114,23 @@ class RunRecorder:
         if self._steps:
             self.end_attempt("")
         lanes = (
-            Lane(db, node, self._hosts.get(node, ""), tuple(seen)) for (db, node), seen in self._server_states.items()
+            ServerTimeline(db, node, self._hosts.get(node, ""), tuple(seen))
+            for (db, node), seen in self._server_states.items()
         )
         complete = Recording(
             backend=backend,
             verdict=verdict,
             reasons=reasons,
-            began=self._started or 0.0,
+            started=self._started or 0.0,
             ended=max(self.view.at if self.view else 0.0, history.stopped if history is not None else 0.0),
             attempts=tuple(self._attempts),
-            lanes=tuple(sorted(lanes, key=lambda lane: (lane.database.value, lane.node))),
+            server_timelines=tuple(sorted(lanes, key=lambda lane: (lane.database.value, lane.node))),
             margins={database: tuple(margins) for database, margins in self._margins.items()},
             marks=tuple(sorted(self._marks, key=lambda mark: mark.at)),
             history=history,
-            labels={host: node for node, host in self._hosts.items()},
+            node_names={host: node for node, host in self._hosts.items()},
         )
-        if (focus := complete.focus) is None:
+        if (focus := complete.focus_time) is None:
             return complete
         nearest = sorted(self._messages, key=lambda letter: abs(letter.at - focus))[:MAX_MESSAGES]
         near = [
@@ -137,4 +138,4 @@ class RunRecorder:
             for number, message in enumerate(nearest)
             if number < MIN_MESSAGES or abs(message.at - focus) <= MESSAGE_WINDOW
         ]
-        return replace(complete, letters=tuple(sorted(near, key=lambda letter: letter.at)))
+        return replace(complete, messages=tuple(sorted(near, key=lambda letter: letter.at)))

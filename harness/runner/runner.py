@@ -167,7 +167,7 @@ class Runner:
             more = f" (and {len(refusals) - 1} more)" if len(refusals) > 1 else ""
             self._write_journal("refused", checks=[check.as_dict() for check in refusals])
             first = refusals[0]
-            raise Refused(f"{first.id}: {first.seen}{more}", why=first.why, todo=first.brief)
+            raise Refused(f"{first.id}: {first.seen}{more}", why=first.why, todo=first.one_line_fix)
         started = self._executor.now()
         self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started)
         try:
@@ -214,7 +214,7 @@ class Runner:
         if (
             (workload := view.workload(last.workload))
             and not workload.paused
-            and rollout_order.outdated(view, workload)
+            and rollout_order.outdated_pods(view, workload)
         ):
             pause_rollout(self._executor, view, workload.name)
 
@@ -343,7 +343,7 @@ class Runner:
         with suppress(OvnswapError):
             view = self._executor.view()
             for finding in blocking_findings(view, target_addresses):
-                fix = RemedyFinder(view, lambda _node: None).add_remedy(finding.check).brief
+                fix = RemedyFinder(view, lambda _node: None).add_remedy(finding.check).one_line_fix
                 return f"{fix}; then rerun this command to resume"
         return DEFAULT_RESUME_ADVICE
 

@@ -14,7 +14,7 @@ from typing import TypeVar
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.faults import PROPERTIES, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, LabExecutor, Reply
@@ -81,11 +81,11 @@ class OperatorDied(BaseException):
 class AttemptResult:
     """The result of running a plan once.
 
-    ``how`` is done, refused, stopped or died, and ``reason`` explains it. ``result`` is set if the run is done, and
+    ``outcome`` is done, refused, stopped or died, and ``reason`` explains it. ``result`` is set if the run is done, and
     ``error`` if the runner raised one.
     """
 
-    how: str
+    outcome: str
     reason: str = ""
     result: RunResult | None = None
     error: OvnswapError | None = None
@@ -105,7 +105,10 @@ class Observer:
         self.last: ClusterView | None = None
         monitor.context.ordered = self._has_ordered_events
         monitor.context.forgetful.update(
-            node for _, fault, _ in before if PROPERTIES[fault.kind].forgets for node in fault.nodes
+            node
+            for _, fault, _ in before
+            if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data
+            for node in fault.nodes
         )
 
     def look(self, view: ClusterView) -> None:
@@ -129,7 +132,7 @@ class Observer:
             self._forwarded_faults += 1
             if changed:
                 world.disturbed = at
-                if PROPERTIES[fault.kind].forgets:
+                if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
                     world.forgetful.update(fault.nodes)
                 if fault.kind is FaultKind.STALE_DISK:
                     world.put_back.update(dict.fromkeys(fault.nodes, at))
@@ -212,9 +215,9 @@ class ObservedExecutor(ExecutorWrapper):
 class MonitoredExecutor(ObservedExecutor):
     """An executor that checks the invariants itself, by passing every change and every polled view to a monitor.
 
-    ``lowest`` has the lowest fault tolerance of each database so far. ``tell`` is called with the current fault
-    tolerance at every poll. ``plan`` defines the intended change, ``recorder`` receives every view, and ``own`` lists
-    additional properties.
+    ``lowest_tolerance`` has the lowest fault tolerance of each database so far. ``tell`` is called with the current
+    fault tolerance at every poll. ``plan`` defines the intended change, ``recorder`` receives every view, and ``own``
+    lists additional properties.
     """
 
     def __init__(
@@ -251,7 +254,7 @@ class MonitoredExecutor(ObservedExecutor):
         return self
 
     @property
-    def lowest(self) -> dict[str, int]:
+    def lowest_tolerance(self) -> dict[str, int]:
         return {database.value: margin for database, margin in self._margin.lowest.items()}
 
     def record_initial_state(self, view: ClusterView) -> None:

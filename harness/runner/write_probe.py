@@ -22,7 +22,7 @@ from harness.errors import OvnswapError
 from harness.executor import Capability, LabExecutor, Reply
 from harness.runner.executor_wrapper import ExecutorWrapper
 
-KEY = "ovnswap"
+PROBE_KEY = "ovnswap"
 INTERVAL, SLOW_INTERVAL = 2.0, 10.0
 """Seconds between a response and the next write: the default, and the minimum with an old ovn-northd."""
 
@@ -37,7 +37,7 @@ WRITE_TIMEOUT = 5
 
 RETRY_DELAY = 0.5
 
-Exec = Callable[[str, Sequence[str], float], Reply]
+PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
 
 
@@ -45,11 +45,11 @@ Exec = Callable[[str, Sequence[str], float], Reply]
 class ProbeHistory(History):
     """The writes of the probe. Stalls are measured as the latency of each write.
 
-    The gaps between writes cannot be used, because the probe pauses on purpose. ``unable`` is the reason why the probe
-    could not write at all.
+    The gaps between writes cannot be used, because the probe pauses on purpose. ``failure_reason`` is the reason why
+    the probe could not write at all.
     """
 
-    unable: str = ""
+    failure_reason: str = ""
 
     def gaps(self, database: Database) -> list[tuple[float, float]]:
         writes = (write for write in self.writes if write.database is database)
@@ -58,13 +58,13 @@ class ProbeHistory(History):
 
 def probe_failure(history: History) -> str:
     """Return the reason why write stalls were not measured, or "" if they were."""
-    return history.unable if isinstance(history, ProbeHistory) else ""
+    return history.failure_reason if isinstance(history, ProbeHistory) else ""
 
 
 class WriteProbe(ExecutorWrapper):
     """Adds a write probe to the real cluster ``inner``. ``may_write`` must raise if the run has lost its lock."""
 
-    def __init__(self, inner: LabExecutor, run_id: str, run: Exec, may_write: Callable[[], None]) -> None:
+    def __init__(self, inner: LabExecutor, run_id: str, run: PodCommandRunner, may_write: Callable[[], None]) -> None:
         super().__init__(inner)
         self._run_id = run_id
         self._run = run
@@ -119,7 +119,7 @@ class WriteProbe(ExecutorWrapper):
 
     def history(self) -> History:
         writes = sorted((w for each in self._writes.values() for w in tuple(each)), key=lambda write: write.invoked)
-        return ProbeHistory(self._started, self._stopped or self.now(), tuple(writes), unable=self._failure)
+        return ProbeHistory(self._started, self._stopped or self.now(), tuple(writes), failure_reason=self._failure)
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         """Return the writes that the server on ``node`` has applied, or None if it does not respond.
@@ -130,7 +130,7 @@ class WriteProbe(ExecutorWrapper):
         reply = self._transact(database, pod, {"op": "select", "columns": ["external_ids"]}) if pod else None
         if reply is None:
             return None
-        match = re.search(rf'"{KEY}", *"{re.escape(self._run_id)} (\d+)"', reply)
+        match = re.search(rf'"{PROBE_KEY}", *"{re.escape(self._run_id)} (\d+)"', reply)
         return frozenset(map(str, range(1, int(match[1]) + 1))) if match is not None else frozenset()
 
     def remove_key(self) -> list[str]:
@@ -140,7 +140,7 @@ class WriteProbe(ExecutorWrapper):
         """
         touched = [database for database in DATABASES if self._writes[database]] if self._has_lock() else []
         return [
-            f"kubectl ko {database}ctl remove {database.value.upper()}_Global . external_ids {KEY}"
+            f"kubectl ko {database}ctl remove {database.value.upper()}_Global . external_ids {PROBE_KEY}"
             for database in touched
             if not any(self._write_value(database, pod, None) for pod in self._pods(database).values())
         ]
@@ -182,9 +182,9 @@ class WriteProbe(ExecutorWrapper):
 
     def _write_value(self, database: Database, pod: str, value: str | None) -> bool:
         """Set the probe's key, or remove it if ``value`` is None. Other keys in the column are preserved."""
-        changes: list[object] = [["external_ids", "delete", ["set", [KEY]]]]
+        changes: list[object] = [["external_ids", "delete", ["set", [PROBE_KEY]]]]
         if value is not None:
-            changes.append(["external_ids", "insert", ["map", [[KEY, value]]]])
+            changes.append(["external_ids", "insert", ["map", [[PROBE_KEY, value]]]])
         return self._transact(database, pod, {"op": "mutate", "mutations": changes}) is not None
 
     def _transact(self, database: Database, pod: str, operation: dict[str, object]) -> str | None:

@@ -19,16 +19,16 @@ from importlib.util import spec_from_file_location
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-FOLDER = ROOT / ".make" / "compiled"
+BUILD_DIRECTORY = ROOT / ".make" / "compiled"
 """The directory in which ``make compiled`` builds the extensions."""
 WHEEL_FOLDER = "harness/_compiled"
 """The directory of the extensions in a compiled wheel, relative to :data:`ROOT`."""
 PACKAGES = ("fake_raft", "fake_kube", "harness")
-COMPLETE = "made-by.py"
+COMPLETION_MARKER = "made-by.py"
 """The file that ``bench/compile.py`` writes last."""
 CHECKSUMS = "sources.sha256"
 """The file in :data:`WHEEL_FOLDER` that identifies the sources from which the extensions were built."""
-VARIABLE = "OVNSWAP_COMPILED"
+COMPILED_VARIABLE = "OVNSWAP_COMPILED"
 """The environment variable that tells workers whether to use the C extensions (1) or plain Python (0)."""
 
 _REMOTE_OPTION = re.compile(r"--dask|--backend[ =](?!sim)")
@@ -38,7 +38,7 @@ _PYTHON_PROCEDURE = re.compile(r"(?:^|[ =])(?!(?:guarded|documented):)[^\W\d][\w
 def is_fresh(folder: Path) -> bool:
     """Check whether the build in ``folder`` is complete and its copies of the sources match the current sources."""
     sources = (path.relative_to(ROOT) for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
-    return (folder / COMPLETE).exists() and all(
+    return (folder / COMPLETION_MARKER).exists() and all(
         (folder / path).exists() and (folder / path).read_bytes() == (ROOT / path).read_bytes() for path in sources
     )
 
@@ -59,13 +59,13 @@ def find_extensions() -> Path | None:
         recorded = (ROOT / WHEEL_FOLDER / CHECKSUMS).read_text(encoding="utf-8")
         current = format_checksums(line.partition("  ")[2] for line in recorded.splitlines())
     except OSError:
-        return FOLDER if is_fresh(FOLDER) else None
+        return BUILD_DIRECTORY if is_fresh(BUILD_DIRECTORY) else None
     return ROOT / WHEEL_FOLDER if recorded and current == recorded else None
 
 
 def is_available() -> bool:
     """Return whether ``rehearse`` and ``gate`` would use the extensions for a built-in procedure in the simulator."""
-    return os.environ.get(VARIABLE, "1") == "1" and find_extensions() is not None
+    return os.environ.get(COMPILED_VARIABLE, "1") == "1" and find_extensions() is not None
 
 
 def is_loaded(module: str) -> bool:
@@ -73,20 +73,24 @@ def is_loaded(module: str) -> bool:
     return str(getattr(sys.modules.get(module), "__file__", "")).endswith(EXTENSION_SUFFIXES[0])
 
 
-def enable_for_command(words: Sequence[str]) -> None:
-    """Choose between the C extensions and plain Python for the command line ``words``, before any of them is imported.
+def enable_for_command(argv: Sequence[str]) -> None:
+    """Choose between the C extensions and plain Python for the command line ``argv``, before any of them is imported.
 
     Only ``rehearse`` and ``gate`` in the local simulator use the extensions. Dask workers may not have them, and the
     executor for real clusters would have to inherit from a compiled class. A user's Python procedure may also define
-    such a subclass, so it runs with the extensions only if :data:`VARIABLE` is 1.
+    such a subclass, so it runs with the extensions only if :data:`COMPILED_VARIABLE` is 1.
     """
-    arguments = " ".join([*words, *_options_from_environment()])
-    if not words or words[0] not in ("rehearse", "gate") or _REMOTE_OPTION.search(arguments):
+    arguments = " ".join([*argv, *_options_from_environment()])
+    if not argv or argv[0] not in ("rehearse", "gate") or _REMOTE_OPTION.search(arguments):
         if Extensions in sys.meta_path:
             sys.meta_path.remove(Extensions)
-            os.environ[VARIABLE] = "0"
-    elif VARIABLE not in os.environ and not _PYTHON_PROCEDURE.search(arguments) and find_extensions() is not None:
-        os.environ[VARIABLE] = "1"
+            os.environ[COMPILED_VARIABLE] = "0"
+    elif (
+        COMPILED_VARIABLE not in os.environ
+        and not _PYTHON_PROCEDURE.search(arguments)
+        and find_extensions() is not None
+    ):
+        os.environ[COMPILED_VARIABLE] = "1"
         install()
 
 
@@ -98,7 +102,7 @@ def _options_from_environment() -> list[str]:
 
 def install() -> None:
     """Make later imports prefer the simulator's C extensions, if they are enabled and up to date."""
-    if os.environ.get(VARIABLE) == "1" and (folder := find_extensions()) is not None:
+    if os.environ.get(COMPILED_VARIABLE) == "1" and (folder := find_extensions()) is not None:
         Extensions.folder = folder
         sys.meta_path.insert(1, Extensions)  # Insert after the finder of harness.compat, which delegates to the others.
 
@@ -109,7 +113,7 @@ class Extensions:
     Other modules are loaded from their source files.
     """
 
-    folder = FOLDER
+    folder = BUILD_DIRECTORY
 
     @classmethod
     def find_spec(cls, name: str, path: object = None, target: object = None) -> ModuleSpec | None:

@@ -32,7 +32,7 @@ def word(text: str) -> str:
     return text if isinstance(text, Expression) else shlex.quote(clean(text))
 
 
-def setting(name: str, value: str) -> str:
+def format_assignment(name: str, value: str) -> str:
     """Format ``NAME="value"`` like the Kube-OVN documentation. Use shell quoting if it contains special characters."""
     return f'{name}="{value}"' if _SHELL_SAFE_PATTERN.fullmatch(name + value) else word(f"{name}={value}")
 

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from types import FrameType
 
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 """The signals for Ctrl-C, a service manager's stop request and a closed terminal."""
 
-GRACE = 0.5
+GRACE_SECONDS = 0.5
 """Seconds that work is given to stop by itself before it is interrupted."""
 CLEANUP_TIMEOUT = 10.0
 """Seconds that interrupted work is given to clean up before it is killed."""
@@ -28,7 +28,7 @@ def block_signals() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         yield
     finally:
@@ -37,7 +37,7 @@ def block_signals() -> Iterator[None]:
 
 @contextmanager
 def handle_signals(
-    handler: Callable[[int, FrameType | None], None], numbers: Sequence[signal.Signals] = SIGNALS
+    handler: Callable[[int, FrameType | None], None], numbers: Sequence[signal.Signals] = STOP_SIGNALS
 ) -> Iterator[None]:
     """Install ``handler`` for the signals ``numbers`` in this block.
 
@@ -68,7 +68,7 @@ _interrupt_pending = False
 
 
 @contextmanager
-def breakable() -> Iterator[None]:
+def allow_interruption() -> Iterator[None]:
     """Allow a stop signal to interrupt the ``with`` block at any point, by raising :class:`Halted`.
 
     The block must run in the main thread, share no locks with other threads, and leave no shared state incomplete.
@@ -84,7 +84,9 @@ def breakable() -> Iterator[None]:
 
 
 def raise_halted(_number: int = 0, _frame: FrameType | None = None) -> None:
-    """Handle a signal by raising :class:`Halted` in the current :func:`breakable` block, or else in the next one."""
+    """Handle a signal by raising :class:`Halted` in the current :func:`allow_interruption` block, or else in the next
+    one.
+    """
     global _interrupt_pending
     if _is_interruptible:
         raise Halted
@@ -96,8 +98,8 @@ class StopFlag:
     :meth:`set_deadline`.
 
     Work should poll it and stop by itself. If the object comes from :func:`stop_on_signals`, which installs the signal
-    handlers, a :func:`breakable` block is interrupted :data:`GRACE` seconds later. A second signal raises
-    KeyboardInterrupt.
+    handlers, a :func:`allow_interruption` block is interrupted :data:`GRACE_SECONDS` seconds later. A second signal
+    raises KeyboardInterrupt.
     """
 
     def __init__(self, *, alarms: bool = False) -> None:
@@ -108,20 +110,20 @@ class StopFlag:
     def __call__(self) -> bool:
         return self.signal_received or (self._deadline is not None and time.monotonic() >= self._deadline)
 
-    def set_deadline(self, ends: float | None) -> None:
-        """Set the deadline to ``ends`` on the monotonic clock, replacing the previous one. None removes it."""
+    def set_deadline(self, deadline: float | None) -> None:
+        """Set the deadline to ``deadline`` on the monotonic clock, replacing the previous one. None removes it."""
         global _interrupt_pending
-        self._deadline = ends
+        self._deadline = deadline
         if not self.signal_received:
             _interrupt_pending = False
-            self._set_alarm(0.0 if ends is None else max(ends - time.monotonic(), 0.0) + GRACE)
+            self._set_alarm(0.0 if deadline is None else max(deadline - time.monotonic(), 0.0) + GRACE_SECONDS)
 
     def handle_signal(self, _number: int, _frame: FrameType | None) -> None:
-        """Handle one of :data:`SIGNALS`."""
+        """Handle one of :data:`STOP_SIGNALS`."""
         if self.signal_received:
             raise KeyboardInterrupt
         self.signal_received = True
-        self._set_alarm(GRACE)
+        self._set_alarm(GRACE_SECONDS)
 
     def _set_alarm(self, seconds: float) -> None:
         if self._alarms:
@@ -137,7 +139,7 @@ def stop_on_signals() -> Iterator[StopFlag]:
     if not is_main_thread:
         yield stop
         return
-    not_ignored = [number for number in SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
+    not_ignored = [number for number in STOP_SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
     previous = {number: signal.signal(number, stop.handle_signal) for number in not_ignored}
     previous[signal.SIGALRM] = signal.signal(signal.SIGALRM, raise_halted)
     started, (remaining, interval) = time.monotonic(), signal.setitimer(signal.ITIMER_REAL, 0.0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 
 from harness.addons.gate.cluster_matrix import (
-    PROFILES,
+    VERSION_PROFILES,
 )
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.subject import Subject, subjects_from_file
@@ -15,7 +15,7 @@ from harness.procedures import guarded
 from harness.report.plan_markdown import render_runbook as markdown
 
 OLD_NODE = "kube-ovn-control-plane3"
-SINGLE_RUN = GateSettings(budget=None, runs=1, replays=0, profiles=PROFILES[:1])
+SINGLE_RUN = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1])
 UPSTREAM = """\
 ```
 # kubectl -n kube-system get pod -o wide | grep central

@@ -7,15 +7,15 @@ from html.parser import HTMLParser
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.recording import (
-    Lane,
     Margin,
-    Mark,
     MarkKind,
     RecordedAttempt,
     RecordedMessage,
     RecordedStep,
     Recording,
     ServerState,
+    ServerTimeline,
+    TimelineEvent,
 )
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 
@@ -25,8 +25,8 @@ A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 def recording(backend: str = "sim", words: str = "nb: 1 of 2 servers run: no quorum") -> Recording:
     """Return a recording in which the leader fails at 20 s, and writes stall until a new one is elected at 30 s."""
     lanes = (
-        Lane(Database.NB, "node-a", A, (ServerState(0, "leader", 3, "aaaa", (A, B)), ServerState(20, ""))),
-        Lane(
+        ServerTimeline(Database.NB, "node-a", A, (ServerState(0, "leader", 3, "aaaa", (A, B)), ServerState(20, ""))),
+        ServerTimeline(
             Database.NB,
             "node-b",
             B,
@@ -38,10 +38,10 @@ def recording(backend: str = "sim", words: str = "nb: 1 of 2 servers run: no quo
         RecordedStep(2, "kick node-a from nb", ("kubectl ko nb kick aaaa",), 0, 40, "failed", "unknown server"),
     )
     marks = (
-        Mark(0, MarkKind.RUN, "step 1: show nb status"),
-        Mark(20, MarkKind.FAULT, "node-a: permanent power loss"),
-        Mark(21, MarkKind.BAD, words),
-        Mark(30, MarkKind.RAFT, "nb: node-b leads"),
+        TimelineEvent(0, MarkKind.RUN, "step 1: show nb status"),
+        TimelineEvent(20, MarkKind.FAULT, "node-a: permanent power loss"),
+        TimelineEvent(21, MarkKind.BAD, words),
+        TimelineEvent(30, MarkKind.RAFT, "nb: node-b leads"),
     )
     acknowledged = [*range(1, 20), *range(31, 60)]
     writes = tuple(Write(Database.NB, f"m{at}", at - 0.5, float(at)) for at in acknowledged)
@@ -53,15 +53,15 @@ def recording(backend: str = "sim", words: str = "nb: 1 of 2 servers run: no quo
         backend=backend,
         verdict="unsafe",
         reasons=("P2: no quorum",),
-        began=0.0,
+        started=0.0,
         ended=60.0,
         attempts=(RecordedAttempt(steps, 4, "stopped"),),
-        lanes=lanes,
+        server_timelines=lanes,
         margins={Database.NB: (Margin(0, 0), Margin(20, -1), Margin(30, 0)), Database.SB: ()},
         marks=marks,
         history=History(0.0, 60.0, writes),
-        letters=letters,
-        labels={A: "node-a", B: "node-b"},
+        messages=letters,
+        node_names={A: "node-a", B: "node-b"},
     )
 
 

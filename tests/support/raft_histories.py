@@ -5,7 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.cluster import Database
-from harness.cluster.raft_events import Appended, Committed, Contents, EventSource, Fact, Led, Opened, RaftEvent, Term
+from harness.cluster.raft_events import (
+    EntriesCommitted,
+    EntryAppended,
+    EventSource,
+    FileContents,
+    FileOpened,
+    LeaderRecorded,
+    RaftEvent,
+    RaftEventData,
+    TermRecorded,
+)
 from harness.invariants import CATALOGUE, Monitor, RunContext
 
 CID = "c1c1c1c1-0000-4000-8000-000000000000"
@@ -22,7 +32,7 @@ def servers(*sids: str) -> dict[str, str]:
 
 
 def contents(
-    *entries: Appended,
+    *entries: EntryAppended,
     cid: str | None = CID,
     members: Mapping[str, str] | None = None,
     base: int = 1,
@@ -30,9 +40,9 @@ def contents(
     term: int = 1,
     commit: int | None = None,
     led: tuple[tuple[int, str], ...] = (),
-) -> Contents:
+) -> FileContents:
     members = servers(A, B, C) if members is None else members
-    return Contents(cid, base, base_term, members, entries, term, None, base if commit is None else commit, led)
+    return FileContents(cid, base, base_term, members, entries, term, None, base if commit is None else commit, led)
 
 
 class Files:
@@ -42,17 +52,17 @@ class Files:
         self.monitor = Monitor(CATALOGUE, world)
         self.monitor.context.ordered = ordered
         self.at = 0.0
-        first = Appended(2, 1, None)
+        first = EntryAppended(2, 1, None)
         for sid in (A, B, C):
             self.open(sid, contents(first, commit=2, led=((1, A),)))
         assert self.monitor.violations == []
 
     def open(
-        self, sid: str, whole: Contents | None = None, *, joining: bool = False, remotes: tuple[str, ...] = ()
+        self, sid: str, whole: FileContents | None = None, *, joining: bool = False, remotes: tuple[str, ...] = ()
     ) -> Files:
-        return self.write(sid, Opened(address(sid), joining, remotes, whole if whole is not None else contents()))
+        return self.write(sid, FileOpened(address(sid), joining, remotes, whole if whole is not None else contents()))
 
-    def write(self, sid: str, *facts: Fact) -> Files:
+    def write(self, sid: str, *facts: RaftEventData) -> Files:
         """Record events of the server ``sid``, one second apart."""
         for fact in facts:
             self.at += 1.0
@@ -62,15 +72,15 @@ class Files:
     def elect(self, sid: str, term: int, *voters: str) -> Files:
         """Record votes for ``sid`` from itself and ``voters``, and make it the leader of ``term``."""
         for voter in (sid, *voters):
-            self.write(voter, Term(term, sid))
-        return self.write(sid, Led(term, sid))
+            self.write(voter, TermRecorded(term, sid))
+        return self.write(sid, LeaderRecorded(term, sid))
 
     def commit(self, leader: str, index: int, term: int, *others: str, data: str | None = None) -> Files:
         """Append an entry on the leader and ``others``, then mark it as committed on each of them."""
         for sid in (leader, *others):
-            self.write(sid, Appended(index, term, data))
+            self.write(sid, EntryAppended(index, term, data))
         for sid in (leader, *others):
-            self.write(sid, Committed(index))
+            self.write(sid, EntriesCommitted(index))
         return self
 
     @property

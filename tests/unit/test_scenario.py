@@ -37,7 +37,7 @@ def test_scenario_run_checks_custom_invariants() -> None:
 def test_final_assertion_logs_but_allows_quorum_loss_of_documented_procedure() -> None:
     log = RunLog()
     with closing(executors.create("sim", ClusterSpec())) as lab, collect(log):
-        outcome = scenario.swap(lab, documented.remove(lab.view(), OLD_NODE), pace=scenario.CAREFUL)
+        outcome = scenario.swap(lab, documented.remove(lab.view(), OLD_NODE), pace=scenario.CAREFUL_PACE)
         scenario.assert_end(outcome)
     assert "P2" in {violation.invariant for violation in scenario.exempted_violations(outcome)}
     assert ("documented remove", "P2") in [(exempted.procedure, exempted.property_id) for exempted in log.excused]
@@ -51,7 +51,7 @@ def test_quorum_assertion_detects_loss_in_rollout_that_continues_after_plan_ends
         plan = documented.remove(lab.view(), OLD_NODE)
         set_env = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.SetEnv))
         up_to_set_env = replace(plan, steps=plan.steps[:set_env])
-        outcome = scenario.swap(lab, up_to_set_env, pace=scenario.CAREFUL)
+        outcome = scenario.swap(lab, up_to_set_env, pace=scenario.CAREFUL_PACE)
     with pytest.raises(AssertionError):
         scenario.assert_quorum_never_lost(outcome)
 

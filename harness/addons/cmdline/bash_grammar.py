@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _DOLLAR_PLACEHOLDER = "\ue003"
 """A placeholder for a literal ``$`` that does not start an expansion."""
 _RESERVED_WORDS = (b"then", b"elif", b"else", b"fi", b"do", b"done", b"esac", b"}")
-EXPANSIONS = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
+EXPANSION_NODE_TYPES = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
 
 
 @lru_cache(maxsize=1)
@@ -91,10 +91,10 @@ def decode_source(part: bytes | None) -> str:
 def node_source(node: Node) -> str:
     """Return a node's source text, without the whitespace that precedes an expansion."""
     text = decode_source(node.text)
-    return text.lstrip() if node.type in EXPANSIONS else text
+    return text.lstrip() if node.type in EXPANSION_NODE_TYPES else text
 
 
 def leading_whitespace(node: Node) -> str:
     """Return the whitespace that precedes an expansion inside quotes."""
     text = decode_source(node.text)
-    return text[: len(text) - len(text.lstrip())] if node.type in EXPANSIONS else ""
+    return text[: len(text) - len(text.lstrip())] if node.type in EXPANSION_NODE_TYPES else ""

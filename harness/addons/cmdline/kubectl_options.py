@@ -35,12 +35,12 @@ class Option(NamedTuple):
     typed: tuple[str, ...]
 
 
-def parse_kubectl_arguments(words: Sequence[str]) -> Iterator[str | Option]:
+def parse_kubectl_arguments(argv: Sequence[str]) -> Iterator[str | Option]:
     """Yield the options and positional arguments that follow ``kubectl``, in order.
 
     Everything after ``--`` or ``exec POD`` belongs to another command and is yielded unparsed.
     """
-    rest = iter(words)
+    rest = iter(argv)
     names: list[str] = []
     for word in rest:
         if word == "--" or (names[:1] == ["exec"] and len(names) == 2 and word[:1] != "-"):
@@ -51,7 +51,7 @@ def parse_kubectl_arguments(words: Sequence[str]) -> Iterator[str | Option]:
         elif word.startswith("-") and word != "-":
             for at, letter in enumerate(word[1:], 1):  # -n NAME, -nNAME, -n=NAME and -it
                 name, value = (
-                    (_SHORT_OPTIONS | _LOGS_SHORT_OPTIONS if "logs" in words else _SHORT_OPTIONS).get(letter, letter),
+                    (_SHORT_OPTIONS | _LOGS_SHORT_OPTIONS if "logs" in argv else _SHORT_OPTIONS).get(letter, letter),
                     word[at + 1 :],
                 )
                 if name in _OPTIONS_WITH_VALUE:

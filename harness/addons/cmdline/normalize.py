@@ -20,38 +20,38 @@ _IRRELEVANT_OPTIONS = frozenset(
 _EXEC_OPTIONS = frozenset(("container", "stdin", "tty"))
 
 
-def strip_wrappers(words: list[str]) -> list[str]:
+def strip_wrappers(argv: list[str]) -> list[str]:
     """Strip wrappers such as ``sudo`` and ``timeout 60`` and the program's path, and resolve kubectl aliases."""
-    while words and (words[0] in _WRAPPER_PROGRAMS or (words[0] == "command" and words[1:2] and words[1][:1] != "-")):
-        first, *words = words
-        while words and (words[0].startswith("-") or (first == "env" and "=" in words[0])):
-            words = words[2:] if (words[0] in ("-u", "-n") and first != "sudo") or words[0] == "-u" else words[1:]
+    while argv and (argv[0] in _WRAPPER_PROGRAMS or (argv[0] == "command" and argv[1:2] and argv[1][:1] != "-")):
+        first, *argv = argv
+        while argv and (argv[0].startswith("-") or (first == "env" and "=" in argv[0])):
+            argv = argv[2:] if (argv[0] in ("-u", "-n") and first != "sudo") or argv[0] == "-u" else argv[1:]
         if first == "timeout":
-            words = words[1:]
-    if words and (program := _PROGRAM_PATH_PATTERN.fullmatch(words[0])):
-        words = [program[1], *words[1:]]
-    if words[:1] == ["oc"] or (words[:1] == ["k"] and len(words) > 1):
-        words = ["kubectl", *words[1:]]
-    if words[:1] != [] and words[0] in KUBECTL_PROVIDERS and words[1:2] == ["kubectl"]:
-        words = ["kubectl", *words[3 if words[2:3] == ["--"] else 2 :]]
-    return words
+            argv = argv[1:]
+    if argv and (program := _PROGRAM_PATH_PATTERN.fullmatch(argv[0])):
+        argv = [program[1], *argv[1:]]
+    if argv[:1] == ["oc"] or (argv[:1] == ["k"] and len(argv) > 1):
+        argv = ["kubectl", *argv[1:]]
+    if argv[:1] != [] and argv[0] in KUBECTL_PROVIDERS and argv[1:2] == ["kubectl"]:
+        argv = ["kubectl", *argv[3 if argv[2:3] == ["--"] else 2 :]]
+    return argv
 
 
-def normalize_command(words: list[str]) -> list[str]:
+def normalize_command(argv: list[str]) -> list[str]:
     """Normalize a command as :func:`split_namespace` does, and discard the namespace."""
-    return split_namespace(words)[0]
+    return split_namespace(argv)[0]
 
 
-def split_namespace(words: list[str]) -> tuple[list[str], str | None]:
+def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
     """Return a normalized kubectl command and its namespace. Other commands are returned unchanged.
 
     The namespace option and irrelevant options are removed, and ``--replicas`` is moved to the end.
     """
-    if words[:1] != ["kubectl"]:
-        return list(words), None
-    unimportant = _IRRELEVANT_OPTIONS | _EXEC_OPTIONS if "exec" in words else _IRRELEVANT_OPTIONS
+    if argv[:1] != ["kubectl"]:
+        return list(argv), None
+    unimportant = _IRRELEVANT_OPTIONS | _EXEC_OPTIONS if "exec" in argv else _IRRELEVANT_OPTIONS
     kept, trailing, namespace = ["kubectl"], [], None
-    for part in parse_kubectl_arguments(words[1:]):
+    for part in parse_kubectl_arguments(argv[1:]):
         if isinstance(part, str):
             kept.append(part)
         elif part.name == "namespace":
@@ -69,15 +69,15 @@ _MUTATING_COMMAND = re.compile(
 )
 
 
-def split_by_target(words: list[str]) -> list[list[str]]:
+def split_by_target(argv: list[str]) -> list[list[str]]:
     """Split a command with several targets, such as ``kubectl label node A B KEY=VALUE``, into one per target."""
-    if not _MUTATING_COMMAND.match(" ".join(words)):
-        return [words]
-    targets = [at for at, word in enumerate(words) if re.fullmatch(rf"{_RESOURCE_KIND_PATTERN}/[^/\s]+", word)]
-    kind = next((at for at, word in enumerate(words) if re.fullmatch(_RESOURCE_KIND_PATTERN, word)), None)
+    if not _MUTATING_COMMAND.match(" ".join(argv)):
+        return [argv]
+    targets = [at for at, word in enumerate(argv) if re.fullmatch(rf"{_RESOURCE_KIND_PATTERN}/[^/\s]+", word)]
+    kind = next((at for at, word in enumerate(argv) if re.fullmatch(_RESOURCE_KIND_PATTERN, word)), None)
     if not targets and kind is not None:
         # The names follow the kind and end at the first option or label.
-        targets = [*takewhile(lambda at: not re.search(r"\A-|=|-\Z", words[at]), range(kind + 1, len(words)))]
+        targets = [*takewhile(lambda at: not re.search(r"\A-|=|-\Z", argv[at]), range(kind + 1, len(argv)))]
     if len(targets) < 2:
-        return [words]
-    return [[word for at, word in enumerate(words) if at == target or at not in targets] for target in targets]
+        return [argv]
+    return [[word for at, word in enumerate(argv) if at == target or at not in targets] for target in targets]

@@ -67,14 +67,14 @@ _IRRELEVANT_COMMAND = re.compile(
 )
 
 
-def is_irrelevant_command(words: list[str]) -> bool:
+def is_irrelevant_command(argv: list[str]) -> bool:
     """Return whether a command is irrelevant to the procedure, for example because it only prints information."""
-    text = " ".join(normalize_command(words))
+    text = " ".join(normalize_command(argv))
     if _SIDE_EFFECT_PATTERN.match(text):
         return False
-    return words[0] in _HARMLESS_PROGRAMS or _IRRELEVANT_COMMAND.fullmatch(text) is not None
+    return argv[0] in _HARMLESS_PROGRAMS or _IRRELEVANT_COMMAND.fullmatch(text) is not None
 
 
-def is_filter(words: list[str]) -> bool:
+def is_filter(argv: list[str]) -> bool:
     """Return whether a command in a pipeline only filters its input."""
-    return words[:1] != [] and words[0] in _FILTER_PROGRAMS and _SIDE_EFFECT_PATTERN.match(" ".join(words)) is None
+    return argv[:1] != [] and argv[0] in _FILTER_PROGRAMS and _SIDE_EFFECT_PATTERN.match(" ".join(argv)) is None

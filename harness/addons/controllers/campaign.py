@@ -13,7 +13,7 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.controllers.single_run import (
-    FAULTS,
+    FAULT_DESCRIPTIONS,
     Controller,
     ControllerFailure,
     ControllerFault,
@@ -39,7 +39,7 @@ from harness.util.quoting import clean, word
 from harness.util.signals import StopFlag, stop_on_signals
 from harness.util.text_files import TextFiles
 
-DEFAULT_FAULT_RUNS = len(FAULTS)
+DEFAULT_FAULT_RUNS = len(FAULT_DESCRIPTIONS)
 """The default for ``--runs``, the number of fault runs per event. It allows one run for each fault type."""
 IDLE_RUNS_PER_CPU = 12
 """The number of concurrent runs per CPU for a controller that uses its own clock. Such runs are mostly idle."""
@@ -69,28 +69,28 @@ RequestKey = tuple[str, int]
 class EventResults:
     """The results of all runs for one event.
 
-    ``alone`` is the run without a controller. ``untried`` counts the fault runs that did not start in time or were
-    killed. ``typed`` is the command-line argument that selects only this event.
+    ``run_without_controller`` is the run without a controller. ``skipped_fault_runs`` counts the fault runs that did
+    not start in time or were killed. ``event_argument`` is the command-line argument that selects only this event.
     """
 
     name: str
     event: MachineEvent
-    alone: ControllerRun
+    run_without_controller: ControllerRun
     calm: ControllerRun
     hurt: tuple[ControllerRun, ...] = ()
-    untried: int = 0
-    cause: RecordedRequest | None = None
+    skipped_fault_runs: int = 0
+    causing_request: RecordedRequest | None = None
     """The request that causes the failure in the first failed run."""
-    typed: str = ""
+    event_argument: str = ""
 
-    def attributed_failures(self, ran: ControllerRun) -> list[ControllerFailure]:
-        """Return the failures of the run ``ran`` that are absent or much shorter in the run without a controller."""
+    def attributed_failures(self, run: ControllerRun) -> list[ControllerFailure]:
+        """Return the failures of the run ``run`` that are absent or much shorter in the run without a controller."""
         return [
             failure
-            for failure in ran.reasons
+            for failure in run.reasons
             if not any(
                 failure.is_same_failure(baseline) and failure.seconds <= baseline.seconds + MAX_STALL_SECONDS
-                for baseline in self.alone.reasons
+                for baseline in self.run_without_controller.reasons
             )
         ]
 
@@ -131,18 +131,18 @@ class CampaignSettings:
     Attributes:
         runs: The number of fault runs per event.
         fault: A single fault to inject instead, as ``NAME@CHANGE``, or ``none``.
-        budget: The seconds after which no more fault runs or cause searches start.
+        budget_seconds: The seconds after which no more fault runs or cause searches start.
         options: The command-line arguments that specify the controller and its cluster.
-        logs: The directory for the controller's output from failed runs.
+        log_directory: The directory for the controller's output from failed runs.
     """
 
     spec: ClusterSpec
     runs: int | None
     fault: str | None
-    budget: float | None
+    budget_seconds: float | None
     jobs: int | None
     options: Sequence[str]
-    logs: Path
+    log_directory: Path
 
     def select_faults(self, changes: Sequence[RecordedRequest]) -> list[ControllerFault]:
         """Return the faults to inject at the controller's write requests, ``changes``.
@@ -154,10 +154,10 @@ class CampaignSettings:
         name, _, number = self.fault.partition("@")
         if self.fault == "none":
             return []
-        if name not in FAULTS or not number.isdecimal():
+        if name not in FAULT_DESCRIPTIONS or not number.isdecimal():
             raise BadInput(
                 f"invalid fault {self.fault!r}",
-                todo=f"pass --fault none or --fault NAME@CHANGE, where NAME is one of: {', '.join(FAULTS)}",
+                todo=f"pass --fault none or --fault NAME@CHANGE, where NAME is one of: {', '.join(FAULT_DESCRIPTIONS)}",
             )
         return [
             ControllerFault(
@@ -165,14 +165,14 @@ class CampaignSettings:
             )
         ]
 
-    def rerun_command(self, one: EventResults, ran: ControllerRun) -> str:
-        """Return the ovnswap command that repeats the run ``ran`` and no other run."""
-        fault = f"{ran.hit.fault}@{ran.hit.number}" if ran.hit else "none"
-        return " ".join(map(word, ["ovnswap", "gate", one.typed, *self.options, "--fault", fault]))
+    def rerun_command(self, event_results: EventResults, run: ControllerRun) -> str:
+        """Return the ovnswap command that repeats the run ``run`` and no other run."""
+        fault = f"{run.injected_fault.fault}@{run.injected_fault.number}" if run.injected_fault else "none"
+        return " ".join(map(word, ["ovnswap", "gate", event_results.event_argument, *self.options, "--fault", fault]))
 
-    def log_path(self, one: EventResults, ran: ControllerRun) -> Path:
-        fault = f"-{ran.hit.fault}-{ran.hit.number}" if ran.hit else ""
-        return self.logs / f"{re.sub(r'[^-.A-Za-z0-9]', '_', one.typed)[-100:]}{fault}.log"
+    def log_path(self, event_results: EventResults, run: ControllerRun) -> Path:
+        fault = f"-{run.injected_fault.fault}-{run.injected_fault.number}" if run.injected_fault else ""
+        return self.log_directory / f"{re.sub(r'[^-.A-Za-z0-9]', '_', event_results.event_argument)[-100:]}{fault}.log"
 
 
 def gate_controller(
@@ -184,7 +184,7 @@ def gate_controller(
 
     If no sandbox is available, raise :class:`BadInput` before running anything.
     """
-    sandbox.require()
+    sandbox.require_sandbox()
     settings.select_faults(())
     started_at, events, spec = time.monotonic(), load_events(names), settings.spec
     jobs = settings.jobs or (os.cpu_count() or 1) * (1 if controller.is_python else IDLE_RUNS_PER_CPU)
@@ -212,7 +212,9 @@ def gate_controller(
                     todo="lower --jobs",
                 )
             results.append(
-                EventResults(argument.rpartition(":")[2], event, without_controller, fault_free, typed=argument)
+                EventResults(
+                    argument.rpartition(":")[2], event, without_controller, fault_free, event_argument=argument
+                )
             )
             notify(f"{results[-1].name}: {_baseline_verdict(results[-1])}")
         hits = [
@@ -224,7 +226,7 @@ def gate_controller(
             for result, event_hits in zip(results, hits, strict=True)
             for hit in event_hits
         ]
-        until = started_at + settings.budget if settings.budget else inf
+        until = started_at + settings.budget_seconds if settings.budget_seconds else inf
         fault_runs = iter([outcome for _, outcome in campaign(_run_controller_case, work, jobs, stop, until)])
         for number, event_hits in enumerate(hits):
             completed = tuple(
@@ -232,7 +234,9 @@ def gate_controller(
                 for outcome in islice(fault_runs, len(event_hits))
                 if outcome is not None and not outcome.stopped
             )
-            results[number] = replace(results[number], hurt=completed, untried=len(event_hits) - len(completed))
+            results[number] = replace(
+                results[number], hurt=completed, skipped_fault_runs=len(event_hits) - len(completed)
+            )
         results = add_causes(controller, spec, results, jobs, stop, until)
         code = (
             ExitCode.INTERRUPTED
@@ -249,23 +253,23 @@ def gate_controller(
 def add_causes(
     controller: Controller,
     spec: ClusterSpec,
-    found: Sequence[EventResults],
+    results: Sequence[EventResults],
     jobs: int,
     stop: StopFlag,
     until: float = inf,
 ) -> list[EventResults]:
-    """Return the results ``found``, adding the request that caused each event's first failed run if it can be found.
+    """Return the results ``results``, adding the request that caused each event's first failed run if it can be found.
 
     The failed run is repeated several times, and the controller is terminated after a different request each time. A
     request is the cause if the failure occurs when the controller stops after it, but not when it stops before it.
     """
     failures = {
         at: result.attributed_failures(result.failed_runs[0])[0]
-        for at, result in enumerate(found)
+        for at, result in enumerate(results)
         if result.failed_runs
     }
     searches = {
-        at: _CauseSearch(found[at].failed_runs[0], failure)
+        at: _CauseSearch(results[at].failed_runs[0], failure)
         for at, failure in failures.items()
         if failure.end not in UNTRACEABLE_FAILURES
     }
@@ -275,7 +279,10 @@ def add_causes(
             for at, search in pending.items()
             for limit in search.next_limits(max(1, min(MAX_CONCURRENT_SEARCH_RUNS, jobs // len(pending))))
         ]
-        work = [(controller, found[at].event, spec, found[at].failed_runs[0].hit, limit) for at, limit in limits]
+        work = [
+            (controller, results[at].event, spec, results[at].failed_runs[0].injected_fault, limit)
+            for at, limit in limits
+        ]
         for (at, limit), outcome in zip_longest(
             limits, [outcome for _, outcome in campaign(_run_controller_case, work, jobs, stop, until)]
         ):
@@ -283,7 +290,10 @@ def add_causes(
                 searches.pop(at, None)
             else:
                 pending[at].record_result(limit, outcome)
-    return [replace(result, cause=searches[at].cause if at in searches else None) for at, result in enumerate(found)]
+    return [
+        replace(result, causing_request=searches[at].cause if at in searches else None)
+        for at, result in enumerate(results)
+    ]
 
 
 class _CauseSearch:
@@ -298,7 +308,7 @@ class _CauseSearch:
         self._suspects = [
             change
             for change in select_suspect_changes(ran.changes)
-            if not harm.at or change.at <= ran.began + harm.at + MAX_TIMESTAMP_LAG
+            if not harm.at or change.at <= ran.event_started_at + harm.at + MAX_TIMESTAMP_LAG
         ]
         self._good, self._bad = 0, len(self._suspects) + 1
         """The bisection bounds: the highest request limit that passed, and the lowest that failed."""
@@ -359,7 +369,9 @@ def _run_controller_case(work: RunArguments) -> ControllerRun:
 
 
 def _event_exit_code(result: EventResults) -> ExitCode:
-    return ExitCode.FAILED if result.failed_runs else ExitCode.INCONCLUSIVE if result.untried else ExitCode.OK
+    return (
+        ExitCode.FAILED if result.failed_runs else ExitCode.INCONCLUSIVE if result.skipped_fault_runs else ExitCode.OK
+    )
 
 
 def _baseline_verdict(result: EventResults) -> str:
@@ -380,22 +392,27 @@ def _format_report(
     width = max(len(entry.name) for entry in results) + 2
     yield f"{'EVENT':{width}}{'NO CONTROLLER':15}{'CONTROLLER':12}CONTROLLER AND FAULTS"
     for entry in results:
-        without_controller = next((reason.end for reason in entry.alone.reasons), "healthy")
-        passed = len(entry.hurt) - sum(outcome.hit is not None for outcome in entry.failed_runs)
+        without_controller = next((reason.end for reason in entry.run_without_controller.reasons), "healthy")
+        passed = len(entry.hurt) - sum(outcome.injected_fault is not None for outcome in entry.failed_runs)
         fault_summary = [f"{passed} of {len(entry.hurt)} passed"] if entry.hurt else []
-        fault_summary += [f"{entry.untried} not run (raise --time-budget or lower --jobs)"] if entry.untried else []
+        fault_summary += (
+            [f"{entry.skipped_fault_runs} not run (raise --time-budget or lower --jobs)"]
+            if entry.skipped_fault_runs
+            else []
+        )
         with_faults = ", ".join(fault_summary) or "not run"
         yield f"{entry.name:{width}}{without_controller:15}{_baseline_verdict(entry):12}{with_faults}"
     yield ""
-    account = results[0].calm.account
+    account = results[0].calm.service_account
     yield f"permissions: {f'ServiceAccount {account}' if account else 'unrestricted'}"
     yield from (
-        f"not applied: {clean(entry)} (the lab does not support this kind)" for entry in results[0].calm.left_out
+        f"not applied: {clean(entry)} (the lab does not support this kind)"
+        for entry in results[0].calm.unsupported_objects
     )
     yield from (f"not tested: {clean(entry)} (the lab does not call webhooks)" for entry in results[0].calm.webhooks)
     yield from (
         f"denied by RBAC: {clean(request)}"
-        for request in dict.fromkeys(request for entry in results for request in entry.calm.refused)
+        for request in dict.fromkeys(request for entry in results for request in entry.calm.denied_requests)
     )
     for entry in results:
         if entry.calm.reasons and not entry.attributed_failures(entry.calm):
@@ -406,16 +423,16 @@ def _format_report(
     for entry in results:
         for outcome in entry.failed_runs:
             yield ""
-            yield f"{entry.name}{f', {clean(str(outcome.hit))}' if outcome.hit else ''}"
+            yield f"{entry.name}{f', {clean(str(outcome.injected_fault))}' if outcome.injected_fault else ''}"
             yield from (f"  {reason.end}: {clean(reason.words)}" for reason in entry.attributed_failures(outcome))
             worst, printed = entry.attributed_failures(outcome)[0], list[str]()
-            if entry.cause is not None and outcome is entry.failed_runs[0]:
+            if entry.causing_request is not None and outcome is entry.failed_runs[0]:
                 yield (
                     "  cause: the request marked > (the first failure does not occur if the controller is "
                     "stopped before it)"
                 )
-                yield from (f"    {line}" for line in _format_cause_context(entry.cause, outcome))
-                yield f"  at the time of that request, {outcome.seen[entry.cause.number]}"
+                yield from (f"    {line}" for line in _format_cause_context(entry.causing_request, outcome))
+                yield f"  at the time of that request, {outcome.state_by_change[entry.causing_request.number]}"
             elif worst.end == "hangs":
                 yield "  cause: the controller never sends the request that removes the finalizers"
                 node = re.compile(rf"(?<![-\w]){re.escape(worst.node)}(?![-\w])")
@@ -434,8 +451,8 @@ def _format_cause_context(cause: RecordedRequest, outcome: ControllerRun) -> Ite
     at = outcome.changes.index(cause)
     context = outcome.changes[max(0, at - CONTEXT_REQUESTS) : at + CONTEXT_REQUESTS + 1]
     lines = [(change.at, ">" if change is cause else " ", abbreviate(change.what)) for change in context]
-    steps = [step for step in outcome.happened if step[0] <= context[0].at][-1:]
-    steps += [step for step in outcome.happened if context[0].at < step[0] <= context[-1].at]
+    steps = [step for step in outcome.event_steps if step[0] <= context[0].at][-1:]
+    steps += [step for step in outcome.event_steps if context[0].at < step[0] <= context[-1].at]
     lines = sorted([*((when, " ", f"(event: {message})") for when, message in steps), *lines], key=lambda line: line[0])
     return (f"{mark} {format_time(when)} {clean(message)}" for when, mark, message in lines)
 
@@ -457,21 +474,25 @@ def _report_data(
             if outcome in event_results.failed_runs
             else {}
         )
-        results = {"fault": str(outcome.hit) if outcome.hit else None, "reasons": reasons, "digest": outcome.digest}
-        skipped = {"notApplied": list(outcome.left_out), "webhooksNotCalled": list(outcome.webhooks)}
-        return {**results, "refused": list(outcome.refused), **skipped, **failure_details}
+        results = {
+            "fault": str(outcome.injected_fault) if outcome.injected_fault else None,
+            "reasons": reasons,
+            "digest": outcome.digest,
+        }
+        skipped = {"notApplied": list(outcome.unsupported_objects), "webhooksNotCalled": list(outcome.webhooks)}
+        return {**results, "refused": list(outcome.denied_requests), **skipped, **failure_details}
 
     events = [
         {
             "event": result.name,
             "verdict": VERDICTS[_event_exit_code(result)],
-            "alone": run_data(result, result.alone),
+            "alone": run_data(result, result.run_without_controller),
             "runs": [run_data(result, outcome) for outcome in (result.calm, *result.hurt)],
-            "cause": result.cause
+            "cause": result.causing_request
             and {
-                "request": result.cause.what,
-                "at": result.cause.at,
-                "seen": result.failed_runs[0].seen[result.cause.number],
+                "request": result.causing_request.what,
+                "at": result.causing_request.at,
+                "seen": result.failed_runs[0].state_by_change[result.causing_request.number],
             },
         }
         for result in results

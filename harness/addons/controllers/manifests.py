@@ -14,17 +14,19 @@ from harness.errors import BadInput
 from harness.util.bounded_read import MIB, read_bounded
 from harness.util.yaml_loader import Loader
 
-WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
-BINDINGS = ("RoleBinding", "ClusterRoleBinding")
-DEFINITION = "CustomResourceDefinition"
+WORKLOAD_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
+ROLE_BINDING_KINDS = ("RoleBinding", "ClusterRoleBinding")
+CRD_KIND = "CustomResourceDefinition"
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerPod:
-    """The settings of the controller's pod. If no role is bound, ``account`` is empty and access is unrestricted."""
+    """The settings of the controller's pod. If no role is bound, ``service_account`` is empty and access is
+    unrestricted.
+    """
 
     namespace: str
-    account: str = ""
+    service_account: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
     files: Mapping[str, bytes] = field(default_factory=dict)
 
@@ -77,17 +79,15 @@ def select_lab_objects(
     A lab runs workloads only in ``namespace``. Other workloads are silently skipped, because the controller is started
     by its command instead.
     """
-    supported: Collection[str] = kinds | {
-        item["spec"]["names"]["kind"] for item in objects if item["kind"] == DEFINITION
-    }
+    supported: Collection[str] = kinds | {item["spec"]["names"]["kind"] for item in objects if item["kind"] == CRD_KIND}
     names = sorted({item["metadata"].get("namespace") or namespace for item in objects} - {namespace})
     first: list[Object] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in names]
     second, unsupported = list[Object](), list[str]()
     for item in objects:
         if item["kind"] not in supported:
             unsupported.append(f"{item['kind']} {item['metadata']['name']}")
-        elif item["kind"] not in WORKLOADS or item["metadata"].get("namespace") == namespace:
-            (first if item["kind"] in (DEFINITION, "Namespace") else second).append(item)
+        elif item["kind"] not in WORKLOAD_KINDS or item["metadata"].get("namespace") == namespace:
+            (first if item["kind"] in (CRD_KIND, "Namespace") else second).append(item)
     return [first, second], unsupported
 
 
@@ -97,12 +97,14 @@ def derive_controller_pod(objects: Sequence[Object], program: str, namespace: st
     Prefer the container whose name or command matches the program, then the first with a bound ServiceAccount. If there
     are no workloads, use the first bound ServiceAccount, or else just ``namespace``.
     """
-    subjects = (subject for item in objects if item["kind"] in BINDINGS for subject in item.get("subjects") or ())
+    subjects = (
+        subject for item in objects if item["kind"] in ROLE_BINDING_KINDS for subject in item.get("subjects") or ()
+    )
     bound = [(item.get("namespace", ""), item["name"]) for item in subjects if item["kind"] == "ServiceAccount"]
     pods = [
         ({"namespace": "default", **item["metadata"]}, spec, container)
         for item in objects
-        if item["kind"] in WORKLOADS
+        if item["kind"] in WORKLOAD_KINDS
         for spec in (item["spec"]["template"]["spec"],)
         for container in spec["containers"]
     ]

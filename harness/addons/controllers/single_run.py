@@ -96,7 +96,7 @@ client-go detects a dead connection after this long (readIdleTimeoutSeconds and 
 k8s.io/apimachinery, pkg/util/net/http.go).
 """
 
-FAULTS = {
+FAULT_DESCRIPTIONS = {
     "killed": "the controller is killed after",
     "answer-lost": "the controller receives no response to",
     "stale": f"the controller's watches deliver no events for {STALE_WATCH_SECONDS:.0f} s, starting at",
@@ -161,7 +161,7 @@ class Controller:
         needed = sandbox.virtualenv_paths(program) or [str(program)]
         for name in [*needed, *([str(self.manifests)] if self.manifests else [])]:
             options += ["--ro-bind", name, name]
-        token = lab.server.token_for(pod.namespace, pod.account) if pod.account else lab.server.token
+        token = lab.server.token_for(pod.namespace, pod.service_account) if pod.service_account else lab.server.token
         lab.server.write_kubeconfig(lab.folder / KUBECONFIG, sandbox.API_PORT, token)
         authority = (lab.folder / KUBECONFIG).with_suffix(".crt").read_text()
         credentials = {"token": token, "ca.crt": authority, "namespace": pod.namespace}
@@ -173,20 +173,22 @@ class Controller:
         variables = {name: value for name, value in pod.variables.items() if name not in PROTECTED_VARIABLES}
         variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API_PORT)}
         variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
-        if isinstance(lab.times, SandboxClock):
+        if isinstance(lab.clock, SandboxClock):
             options += ["--ro-bind", str(lab.folder / "clock"), "/lab/clock"]
         return options + [word for name, value in variables.items() for word in ("--setenv", name, value)]
 
 
 class ControllerFault(NamedTuple):
-    """A fault from :data:`FAULTS`, injected when the controller makes its ``number``-th change to the cluster."""
+    """A fault from :data:`FAULT_DESCRIPTIONS`, injected when the controller makes its ``number``-th change to the
+    cluster.
+    """
 
     fault: str
     number: int
     what: str
 
     def __str__(self) -> str:
-        return f"{FAULTS[self.fault]} change {self.number} ({self.what})"
+        return f"{FAULT_DESCRIPTIONS[self.fault]} change {self.number} ({self.what})"
 
 
 class ControllerFailure(NamedTuple):
@@ -221,28 +223,28 @@ class ControllerRun:
     Attributes:
         reasons: The failures, most severe first.
         digest: A hash that is equal for runs with the same history.
-        seen: The state of the cluster and of the controller's watches at each change, by change number.
-        account: The ServiceAccount that the controller used.
-        refused: The requests that RBAC denied.
-        happened: The steps of the event.
+        state_by_change: The state of the cluster and of the controller's watches at each change, by change number.
+        service_account: The ServiceAccount that the controller used.
+        denied_requests: The requests that RBAC denied.
+        event_steps: The steps of the event.
     """
 
-    hit: ControllerFault | None
+    injected_fault: ControllerFault | None
     reasons: tuple[ControllerFailure, ...]
     changes: tuple[RecordedRequest, ...]
     output: str
     digest: str
     seconds: float
     stopped: bool = False
-    seen: Mapping[int, str] = field(default_factory=dict)
-    account: str = ""
-    refused: tuple[str, ...] = ()
-    happened: tuple[tuple[float, str], ...] = ()
-    left_out: tuple[str, ...] = ()
+    state_by_change: Mapping[int, str] = field(default_factory=dict)
+    service_account: str = ""
+    denied_requests: tuple[str, ...] = ()
+    event_steps: tuple[tuple[float, str], ...] = ()
+    unsupported_objects: tuple[str, ...] = ()
     """The objects in the manifests whose kinds the lab does not support."""
     webhooks: tuple[str, ...] = ()
     """The objects that configure a webhook, whether from the manifests or the controller. A lab never calls them."""
-    began: float = 0.0
+    event_started_at: float = 0.0
     """The time at which the event started."""
 
 
@@ -258,7 +260,7 @@ def enumerate_controller_faults(changes: Sequence[RecordedRequest]) -> list[Cont
     across the run.
     """
     ordered = sorted(changes, key=lambda change: (_is_unrelated_change(change), change.number * GOLDEN_RATIO % 1))
-    kinds = [*FAULTS]
+    kinds = [*FAULT_DESCRIPTIONS]
     faults = [
         ControllerFault(kinds[(at + turn) % len(kinds)], change.number, change.what)
         for turn in range(len(kinds))
@@ -294,8 +296,8 @@ class _ControllerProcesses:
         opened = sandbox.open_sandbox(self._lab.folder, arguments, self._options, self._output.fileno())
         box = self._stack.enter_context(opened)
         self._lab.start_sandbox(box)
-        if isinstance(self._lab.times, SandboxClock):  # Programs other than kubectl use the cluster's clock.
-            self._lab.times.connected = lambda: any(other.kubectls for other in self._lab.boxes)
+        if isinstance(self._lab.clock, SandboxClock):  # Programs other than kubectl use the cluster's clock.
+            self._lab.clock.connected = lambda: any(other.kubectl_pids for other in self._lab.sandboxes)
         return box
 
     def restart_exited(self) -> None:
@@ -304,20 +306,20 @@ class _ControllerProcesses:
         self._lags.append((now, now - self._lab.cluster.now()))
         while self._lags[0][0] < now - LAG_WINDOW_SECONDS:
             self._lags.popleft()
-        for box in [*self._lab.boxes]:
+        for box in [*self._lab.sandboxes]:
             code = box.process.poll()
             if code is not None and not self.is_stopped:
                 late = self._lags[-1][1] - min(lag for _, lag in self._lags)
                 self._lags = deque([self._lags[-1]])
                 self._lab.server.call_between_requests(
-                    partial(self._lab.times.skip, min(BACK_OFF * 2 ** len(self.exit_codes), 300.0))
+                    partial(self._lab.clock.skip, min(BACK_OFF * 2 ** len(self.exit_codes), 300.0))
                 )
-                if late > MAX_LAB_LAG and not isinstance(self._lab.times, SandboxClock):
+                if late > MAX_LAB_LAG and not isinstance(self._lab.clock, SandboxClock):
                     note = f"ovnswap: this exit is not counted as a crash, because the lab lagged by {late:.0f} s\n"
                     os.write(self._output.fileno(), note.encode())
                 else:
                     self.exit_codes.append(code)
-                self._lab.boxes.remove(box)
+                self._lab.sandboxes.remove(box)
                 self.start()
 
     def _install(self, path: Path) -> None:
@@ -344,7 +346,7 @@ class _ControllerProcesses:
         """Run kubectl in the sandbox and return its output. If it fails, raise :class:`BadInput` with the output."""
         box = self.start(f"sh -c {shlex.quote(f'kubectl {arguments}')}")
         code, output = box.process.wait(), (self._lab.folder / "output").read_text(encoding="utf-8", errors="replace")
-        self._lab.boxes.remove(box)
+        self._lab.sandboxes.remove(box)
         self._output.truncate(0)
         if code:
             problem = f"kubectl failed to apply {self._controller.manifests}"
@@ -358,7 +360,7 @@ def run_controller(
     controller: Controller | None,
     event: MachineEvent,
     spec: ClusterSpec,
-    hit: ControllerFault | None = None,
+    fault: ControllerFault | None = None,
     seed: int | None = None,
     stopped: Callable[[], bool] = lambda: False,
     until: int | None = None,
@@ -370,22 +372,22 @@ def run_controller(
     """
     started_at = time.monotonic()
     if controller is not None:
-        sandbox.require()
+        sandbox.require_sandbox()
     driven = controller is None or controller.is_python
     with (
         open_sandbox_lab(spec, seed, partial(SandboxClock, in_turn=True) if driven else LabClock) as lab,
         ExitStack() as stack,
     ):
-        if isinstance(lab.times, SandboxClock):
-            lab.times.publish_time(lab.folder / "clock")
+        if isinstance(lab.clock, SandboxClock):
+            lab.clock.publish_time(lab.folder / "clock")
         else:
-            lab.times.tick = POLL_SECONDS
+            lab.clock.tick = POLL_SECONDS
         running = _ControllerProcesses(lab, controller, stack) if controller is not None else None
-        tracker = _RequestTracker(lab, running, hit, until)
+        tracker = _RequestTracker(lab, running, fault, until)
         event_starts = list[float]()
         is_finished = _schedule_event(lab, event, event_starts, () if driven else tracker.changes)
         if running is not None:
-            for _ in range(2 if hit is not None and hit.fault == "second" else 1):
+            for _ in range(2 if fault is not None and fault.fault == "second" else 1):
                 running.start()
         max_overrun = MAX_REAL_TIME_OVERRUN if driven else math.inf  # In real time, only machine load causes lag.
         while (
@@ -394,20 +396,20 @@ def run_controller(
             and not stopped()
         ):
             if running is None or running.is_stopped:
-                lab.boxes.clear()
-                lab.server.call_between_requests(partial(lab.times.skip, 10.0))
+                lab.sandboxes.clear()
+                lab.server.call_between_requests(partial(lab.clock.skip, 10.0))
             elif len(running.exit_codes) > MAX_EXITS:
                 break
             else:
                 running.restart_exited()
                 time.sleep(0.05 if driven else POLL_SECONDS)
-        lab.boxes.clear()
+        lab.sandboxes.clear()
         stack.close()
         changes = tuple(tracker.changes)
-        exit_codes = running.exit_codes[hit is not None :] if running is not None else []
+        exit_codes = running.exit_codes[fault is not None :] if running is not None else []
         start = sum(event_starts)
         fault_free_until = (
-            0.0 if hit and hit.fault in SERVER_FAULTS else math.inf if keeps_quorum(event, spec.members) else start
+            0.0 if fault and fault.fault in SERVER_FAULTS else math.inf if keeps_quorum(event, spec.members) else start
         )
         failures = _find_failures(
             lab,
@@ -418,20 +420,26 @@ def run_controller(
         )
         reasons = tuple(failure._replace(at=failure.at - start) if failure.at else failure for failure in failures)
         text = repr(
-            [[(change.at, change.what, change.by) for change in changes], reasons, lab.books.infrastructure.log]
+            [
+                [(change.at, change.what, change.client_name) for change in changes],
+                reasons,
+                lab.practice.infrastructure.log,
+            ]
         )
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
         with (lab.folder / "output").open("rb") as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - MAX_LOG_BYTES))
             output = file.read().decode(errors="replace")
         return ControllerRun(
-            *(hit, reasons, changes, output, digest, time.monotonic() - started_at, stopped(), tracker.seen),
-            account=f"{running.pod.namespace}/{running.pod.account}" if running and running.pod.account else "",
-            refused=tuple(str(act) for _, act in lab.server.access.refused),
-            began=start,
-            left_out=tuple(running.unsupported_objects) if running else (),
+            *(fault, reasons, changes, output, digest, time.monotonic() - started_at, stopped(), tracker.seen),
+            service_account=f"{running.pod.namespace}/{running.pod.service_account}"
+            if running and running.pod.service_account
+            else "",
+            denied_requests=tuple(str(act) for _, act in lab.server.access.refused),
+            event_started_at=start,
+            unsupported_objects=tuple(running.unsupported_objects) if running else (),
             webhooks=_find_webhooks(lab),
-            happened=tuple(lab.books.infrastructure.log),
+            event_steps=tuple(lab.practice.infrastructure.log),
         )
 
 
@@ -460,14 +468,16 @@ def _find_failures(
     """
     now, last = lab.cluster.now(), _describe_last_change(changes, math.inf)
     nodes = [node["metadata"] for node in lab.cluster.kube.store.list("Node")]
-    result: PracticeResult = lab.server.call_between_requests(lab.books.end)
+    result: PracticeResult = lab.server.call_between_requests(lab.practice.end)
     for message in (*result.end.lost, *result.end.violations):
         if not is_tidiness_violation(message):
             yield ControllerFailure("unsafe", message, last)
     outages = list[ControllerFailure]()
     for database in DATABASES:
         losses = [
-            margin.at for margin in result.recording.margins[database] if margin.servers is None or margin.servers < 0
+            margin.at
+            for margin in result.recording.margins[database]
+            if margin.tolerated_failures is None or margin.tolerated_failures < 0
         ]
         for since, until in (gap for gap in result.history.gaps(database) if gap[1] < fault_free_until):
             lost, seconds = next((at for at in losses if since <= at < until), None), until - since
@@ -526,7 +536,7 @@ def _schedule_event(
     The event's start time is appended to ``event_starts``. The event waits for any rollout and for a pause in
     ``changes``, because a controller with its own clock can take minutes to start on a busy machine.
     """
-    machines, kube, ends = lab.books.infrastructure, lab.cluster.kube, list[float]()
+    machines, kube, ends = lab.practice.infrastructure, lab.cluster.kube, list[float]()
     latest = kube.now() + WARM_UP_SECONDS + MAX_ROLLOUT_WAIT
 
     def start_event() -> None:
@@ -542,10 +552,10 @@ def _schedule_event(
     def schedule_end() -> None:
         if event_starts and machines.is_finished and not ends:
             ends.append(kube.now() + SETTLE_SECONDS)
-            if isinstance(lab.times, SandboxClock):
-                lab.times.until = ends[0]
+            if isinstance(lab.clock, SandboxClock):
+                lab.clock.until = ends[0]
 
-    lab.times.tick_callbacks.append(schedule_end)
+    lab.clock.tick_callbacks.append(schedule_end)
     lab.server.call_between_requests(lambda: kube.clock.call_later(WARM_UP_SECONDS, start_event))
     return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # This is below the resolution of the lab's clocks.
 
@@ -621,7 +631,7 @@ class _RequestTracker:
             self.changes.append(change)
         self._running.is_stopped = len(select_suspect_changes(self.changes)) == self._until
         if self._running.is_stopped or self._fault_at(change.number) == "killed":
-            for box in self._lab.boxes:
+            for box in self._lab.sandboxes:
                 box.kill()
         if self._fault_at(change.number) == "answer-lost":
             raise ConnectionResetError

@@ -16,7 +16,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.util.phrases import count_noun
 
-PROFILES: tuple[Versions, ...] = (
+VERSION_PROFILES: tuple[Versions, ...] = (
     EXAMPLE_VERSIONS,
     Versions(kubernetes=(1, 22), kube_ovn="v1.16.2", ovs="3.5"),
     Versions(kubernetes=(1, 27), kube_ovn="master", ovs="newest"),
@@ -29,8 +29,10 @@ Kubernetes is tested with and without pod-deletion-cost, and OVS with no, early 
 start script and leader checker are tested without saved headers, with saved headers, with live cluster IDs, and with
 the check that deletes databases.
 """
-CURRENT_PROFILES = (TODAY, EXAMPLE_VERSIONS, *PROFILES[2:])
-"""Version combinations that cover the same behaviors as :data:`PROFILES`, starting with the releases in current use."""
+CURRENT_PROFILES = (TODAY, EXAMPLE_VERSIONS, *VERSION_PROFILES[2:])
+"""Version combinations that cover the same behaviors as :data:`VERSION_PROFILES`, starting with the releases in current
+use.
+"""
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
 _ROLE_DESCRIPTIONS = {
@@ -40,9 +42,9 @@ _ROLE_DESCRIPTIONS = {
     FIRST_LEADS: "target is first in NODE_IPS and the leader",
     NEW: "target is a new node",
 }
-SIZES = {"remove": (3, 5), "replace": (3, 5), "add": (2, 4), "repair": (3, 5), "recover": (3,)}
+MEMBER_COUNTS_BY_OPERATION = {"remove": (3, 5), "replace": (3, 5), "add": (2, 4), "repair": (3, 5), "recover": (3,)}
 """The initial member counts to test for each operation. ``add`` grows a cluster from 2 to 3 or from 4 to 5."""
-SPARES = 1
+SPARE_NODE_COUNT = 1
 DEFAULT_SPEC = ClusterSpec()
 
 
@@ -52,32 +54,34 @@ class ClusterVariant:
 
     Attributes:
         members: The initial number of members.
-        part: The role of the node to change, such as leader, follower or new node.
-        moved: Whether a member other than the first in NODE_IPS is the leader of both databases.
-        like: The name of the known failure that this cluster reproduces, if any.
+        target_role: The role of the node to change, such as leader, follower or new node.
+        has_moved_leader: Whether a member other than the first in NODE_IPS is the leader of both databases.
+        known_failure: The name of the known failure that this cluster reproduces, if any.
         base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
     """
 
     members: int
-    part: str
-    moved: bool
+    target_role: str
+    has_moved_leader: bool
     versions: Versions
-    like: str = ""
+    known_failure: str = ""
     base: ClusterSpec = field(default=DEFAULT_SPEC, repr=False)
 
     @property
     def spec(self) -> ClusterSpec:
         if self.base.nodes:
             return replace(self.base, versions=self.versions)
-        return replace(self.base, members=self.members, spares=SPARES, versions=self.versions)
+        return replace(self.base, members=self.members, spares=SPARE_NODE_COUNT, versions=self.versions)
 
     @property
     def description(self) -> str:
         """The cluster size, the role of the node to change and the software versions, for messages and reports."""
         details = [
-            _ROLE_DESCRIPTIONS.get(self.part, ""),
-            "leader is not first in NODE_IPS" if self.moved and self.part not in (LEADER, FIRST) else "",
-            self.like and f"scenario {self.like}",
+            _ROLE_DESCRIPTIONS.get(self.target_role, ""),
+            "leader is not first in NODE_IPS"
+            if self.has_moved_leader and self.target_role not in (LEADER, FIRST)
+            else "",
+            self.known_failure and f"scenario {self.known_failure}",
         ]
         return f"a {self.members}-member cluster ({'; '.join(filter(None, [*details, self._version_summary]))})"
 
@@ -88,13 +92,16 @@ class ClusterVariant:
 
     def __str__(self) -> str:
         """Return the key that identifies this cluster in JSON reports. Its wording must not change."""
-        led = ", another leads" if self.moved and self.part == NEW else ""
-        like = f", as in {self.like}" if self.like else ""
-        return f"{count_noun(self.members, 'member')}, {self.part}{led}{like}; {self._version_summary}"
+        led = ", another leads" if self.has_moved_leader and self.target_role == NEW else ""
+        like = f", as in {self.known_failure}" if self.known_failure else ""
+        return f"{count_noun(self.members, 'member')}, {self.target_role}{led}{like}; {self._version_summary}"
 
 
 def cluster_variants(
-    verb: str, sizes: Sequence[int] = (), profiles: Sequence[Versions] = PROFILES, base: ClusterSpec = DEFAULT_SPEC
+    verb: str,
+    sizes: Sequence[int] = (),
+    profiles: Sequence[Versions] = VERSION_PROFILES,
+    base: ClusterSpec = DEFAULT_SPEC,
 ) -> list[ClusterVariant]:
     """Return the clusters on which to test the operation ``verb``, such as ``remove``.
 
@@ -105,7 +112,7 @@ def cluster_variants(
     """
     roles = [(NEW, False), (NEW, True)] if verb == PlanVerb.ADD else [(FOLLOWER, False), (LEADER, True), (FIRST, True)]
     roles += [] if verb == PlanVerb.ADD else [(FIRST_LEADS, False)]
-    chosen = (base.members,) if base.nodes else sizes or SIZES[verb]
+    chosen = (base.members,) if base.nodes else sizes or MEMBER_COUNTS_BY_OPERATION[verb]
     variants = [ClusterVariant(size, *role, profiles[0], base=base) for size in chosen for role in roles]
     for row, versions in enumerate(profiles[1:]):
         for at, size in enumerate(chosen):
@@ -113,14 +120,14 @@ def cluster_variants(
     return variants
 
 
-def find_target_node(shape: ClusterVariant, view: ClusterView) -> str:
-    """Return a node in ``view`` with the role that the cluster variant ``shape`` tests, such as leader or follower.
+def find_target_node(variant: ClusterVariant, view: ClusterView) -> str:
+    """Return a node in ``view`` with the role that the cluster variant ``variant`` tests, such as leader or follower.
 
     Raise :class:`BadInput` if no node has that role.
     """
     members = [node.name for node in view.labelled()]
     leaders = [pair[0] for database in DATABASES if (pair := view.leader(database)) is not None]
-    match shape.part:
+    match variant.target_role:
         case "newcomer":
             candidates = [node.name for node in view.nodes if node.name not in members][:1]
         case "follower":
@@ -129,13 +136,15 @@ def find_target_node(shape: ClusterVariant, view: ClusterView) -> str:
             candidates = [name for name in leaders if name != members[0]]
         case _:
             candidates = members[:1]
-    if not candidates and shape.part == NEW:
+    if not candidates and variant.target_role == NEW:
         raise BadInput(
             "no spare node found that could be added", todo="add the output of kubectl get node -o wide to the input"
         )
     if not candidates:
-        raise BadInput(f"no suitable {shape.part} found in a {shape.members}-member cluster", todo="pass --members 3")
-    return candidates[-1] if shape.part == FOLLOWER else candidates[0]
+        raise BadInput(
+            f"no suitable {variant.target_role} found in a {variant.members}-member cluster", todo="pass --members 3"
+        )
+    return candidates[-1] if variant.target_role == FOLLOWER else candidates[0]
 
 
 def with_installation_settings(base: ClusterSpec, spec: ClusterSpec) -> ClusterSpec:

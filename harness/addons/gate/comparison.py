@@ -19,20 +19,25 @@ def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
 
     Durations are compared only for clusters on which both procedures ran.
     """
-    new.base, new.base_figures = old.subject.label, old.figures
-    current, baseline, regressions = new.figures, old.figures, list[str]()
-    if current.survived < baseline.survived - MAX_PASS_RATE_DROP:
-        regressions.append(f"the pass rate fell from {baseline.survived:.1f} % to {current.survived:.1f} %")
-    descriptions = {str(variant): variant.description for variant in new.shapes}
+    new.baseline_name, new.baseline_metrics = old.subject.label, old.metrics
+    current, baseline, regressions = new.metrics, old.metrics, list[str]()
+    if current.pass_percent < baseline.pass_percent - MAX_PASS_RATE_DROP:
+        regressions.append(f"the pass rate fell from {baseline.pass_percent:.1f} % to {current.pass_percent:.1f} %")
+    descriptions = {str(variant): variant.description for variant in new.variants}
     for label, now, before, allowed in (
-        ("the longest write stall", current.stall, baseline.stall, MAX_STALL_INCREASE),
+        ("the longest write stall", current.stall_seconds, baseline.stall_seconds, MAX_STALL_INCREASE),
         (
             "the time without fault tolerance",
             _zero_tolerance_seconds(current),
             _zero_tolerance_seconds(baseline),
             MAX_ZERO_TOLERANCE_INCREASE,
         ),
-        ("the time without quorum", current.without, baseline.without, MAX_QUORUM_LOSS_INCREASE),
+        (
+            "the time without quorum",
+            current.quorum_loss_seconds,
+            baseline.quorum_loss_seconds,
+            MAX_QUORUM_LOSS_INCREASE,
+        ),
     ):
         worst = max(
             (shape for shape in now if shape in before),
@@ -42,7 +47,7 @@ def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
         if worst is not None and now[worst] > before[worst] + allowed:
             cluster = descriptions.get(worst, worst)
             regressions.append(f"{label} rose from {before[worst]:.0f} s to {now[worst]:.0f} s on {cluster}")
-    new.worse = tuple(regressions)
+    new.regressions = tuple(regressions)
     return new
 
 
@@ -51,4 +56,6 @@ def _zero_tolerance_seconds(metrics: GateMetrics) -> dict[str, float]:
 
     Both are counted together. Otherwise, a procedure that barely keeps quorum would look worse than one that loses it.
     """
-    return {shape: seconds + metrics.without[shape] for shape, seconds in metrics.at_zero.items()}
+    return {
+        shape: seconds + metrics.quorum_loss_seconds[shape] for shape, seconds in metrics.zero_tolerance_seconds.items()
+    }

@@ -41,12 +41,12 @@ PASSING_OUTCOMES = {"done", "refused"}
 class KnownScenario:
     """A scenario from the known failure ``name``.
 
-    ``tries`` holds one test case per procedure, starting with ovnswap's own procedure (``guarded``).
+    ``procedure_replays`` holds one test case per procedure, starting with ovnswap's own procedure (``guarded``).
     """
 
     name: str
     verb: str
-    tries: tuple[ProcedureReplay, ...]
+    procedure_replays: tuple[ProcedureReplay, ...]
 
 
 def find_default_corpus() -> Path | None:
@@ -78,10 +78,16 @@ def known_scenarios(entries: Sequence[CorpusEntry], verb: str) -> list[KnownScen
     for entry in entries:
         for replay in entry.replays:
             unmutated = (
-                attempt for attempt in replay.tries if not attempt.case.mutation and attempt.case.wanted.given is None
+                attempt
+                for attempt in replay.procedure_replays
+                if not attempt.case.mutation and attempt.case.wanted.given is None
             )
             tries = sorted(unmutated, key=lambda attempt: attempt.procedure != ProcedureName.GUARDED)
-            if not tries or tries[0].procedure != ProcedureName.GUARDED or not set(tries[0].ends) <= PASSING_OUTCOMES:
+            if (
+                not tries
+                or tries[0].procedure != ProcedureName.GUARDED
+                or not set(tries[0].expected_outcomes) <= PASSING_OUTCOMES
+            ):
                 continue
             case = tries[0].case
             if case.wanted.verb == verb:
@@ -91,20 +97,21 @@ def known_scenarios(entries: Sequence[CorpusEntry], verb: str) -> list[KnownScen
 
 
 def generate_corpus_cases(
-    subject: Subject, known: Sequence[KnownScenario], profiles: Sequence[Versions]
+    subject: Subject, scenarios: Sequence[KnownScenario], profiles: Sequence[Versions]
 ) -> Iterator[tuple[ClusterVariant, Case]]:
-    """Yield a test case for each scenario in ``known`` that applies to the procedure under test, without duplicates.
+    """Yield a test case for each scenario in ``scenarios`` that applies to the procedure under test, without
+    duplicates.
 
     ``profiles`` lists the version combinations to test. If they all have the same Kubernetes, Kube-OVN or OVS version,
     that version replaces the one in the scenario.
     """
     seen: set[Case] = set()
     # A file with its own cluster is tested only at that size.
-    sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.sizes
+    sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.member_counts
     releases = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
     fixed_versions = {name: next(iter(values)) for name, values in releases.items() if len(values) == 1}
-    for scenario in known:
-        case = scenario.tries[0].case
+    for scenario in scenarios:
+        case = scenario.procedure_replays[0].case
         spec = replace(
             with_installation_settings(subject.base, case.spec), versions=replace(case.spec.versions, **fixed_versions)
         )
@@ -115,7 +122,9 @@ def generate_corpus_cases(
             with closing(open_lab(blank)) as lab:
                 view = lab.view()
                 request = subject.bind(view, case.wanted.node)
-                reference = scenario.tries[0 if is_guarded(request.procedure) and request.given is None else -1].case
+                reference = scenario.procedure_replays[
+                    0 if is_guarded(request.procedure) and request.given is None else -1
+                ].case
                 plan, reference_plan = (
                     build_plan(plan_request, view, lambda name: None) for plan_request in (request, reference.wanted)
                 )
@@ -141,18 +150,19 @@ def generate_corpus_cases(
             yield replace(shape, base=with_installation_settings(subject.base, DEFAULT_SPEC)), new_case
 
 
-def translate_fault(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:
-    """Move the fault ``hit`` from its step in the plan ``theirs`` to the corresponding step in ``plan``.
+def translate_fault(planned_fault: PlannedFault, original_plan: Plan, plan: Plan) -> PlannedFault:
+    """Move the fault ``planned_fault`` from its step in the plan ``original_plan`` to the corresponding step in
+    ``plan``.
 
     Use the same step if ``plan`` has it. Otherwise, use the step that is equally far through ``plan``, as a fraction of
     its length. A fault before the first step stays there.
     """
-    if hit.step == 1 and hit.position is Position.BEFORE:
-        return hit
-    steps = mutations.make_step_keys(theirs)
-    key = steps[hit.step - 1] if hit.step <= len(steps) else ""
+    if planned_fault.step == 1 and planned_fault.position is Position.BEFORE:
+        return planned_fault
+    steps = mutations.make_step_keys(original_plan)
+    key = steps[planned_fault.step - 1] if planned_fault.step <= len(steps) else ""
     names = mutations.make_step_keys(plan)
     if key in names:
-        return replace(hit, step=names.index(key) + 1)
-    share = (hit.step - 1) / max(1, len(steps) - 1)
-    return replace(hit, step=1 + round(min(1.0, share) * (len(names) - 1)))
+        return replace(planned_fault, step=names.index(key) + 1)
+    share = (planned_fault.step - 1) / max(1, len(steps) - 1)
+    return replace(planned_fault, step=1 + round(min(1.0, share) * (len(names) - 1)))

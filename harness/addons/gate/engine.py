@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from harness.addons.gate import stages as all_stages
-from harness.addons.gate.cluster_matrix import PROFILES, ClusterVariant
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
@@ -38,8 +38,8 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import cells
-from harness.util.signals import Halted, breakable
+from harness.rehearsal.statistics import fault_step_combinations
+from harness.util.signals import Halted, allow_interruption
 from harness.util.tagged_text import find_tag
 
 StageRun = tuple[str, ClusterVariant, RunSummary]
@@ -55,30 +55,30 @@ class GateSettings:
         budget: The time limit for all stages in seconds, or None for no limit.
         runs: The limit on the number of runs.
         corpus: The known failures whose scenarios are tested.
-        replays: The number of failures to replay on real servers afterwards, outside the budget.
-        stopped: A callback that returns true when the gate should stop.
+        max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
+        should_stop: A callback that returns true when the gate should stop.
     """
 
     budget: float | None = 60.0
     runs: int | None = None
     jobs: int = 1
-    profiles: tuple[Versions, ...] = PROFILES
+    profiles: tuple[Versions, ...] = VERSION_PROFILES
     corpus: tuple[CorpusEntry, ...] = ()
-    replays: int = 1
+    max_real_replays: int = 1
     time_scale: float = 0.1
     strict: bool = False
     clock: Callable[[], float] = time.monotonic
-    stopped: Callable[[], bool] = lambda: False
+    should_stop: Callable[[], bool] = lambda: False
 
-    def is_expired(self, began: float, share: float = 1.0) -> bool:
-        """Return whether the gate was stopped, or has used the given ``share`` of its budget since ``began``."""
-        return self.stopped() or (self.budget is not None and self.clock() - began >= self.budget * share)
+    def is_expired(self, started_at: float, share: float = 1.0) -> bool:
+        """Return whether the gate was stopped, or has used the given ``share`` of its budget since ``started_at``."""
+        return self.should_stop() or (self.budget is not None and self.clock() - started_at >= self.budget * share)
 
 
 def gate_plan(
     subject: Subject,
     settings: GateSettings = GateSettings(),
-    tell: GateProgressCallback = lambda stage, runs, bad: None,
+    on_progress: GateProgressCallback = lambda stage, runs, bad: None,
 ) -> GateResult:
     """Evaluate a generated or exported plan. Raise :class:`OvnswapError` if it applies to none of the clusters."""
     started_at = settings.clock()
@@ -87,32 +87,37 @@ def gate_plan(
     runs = StageRunner(
         all_stages.build_plan_stages(subject, applicable, settings.corpus, settings.profiles),
         settings,
-        tell,
+        on_progress,
         started_at,
     )
     if subject.verb != PlanVerb.RECOVER:
-        runs.run_cases(partial(worker_pool.run, jobs=settings.jobs, halt=partial(settings.is_expired, started_at)))
+        runs.run_cases(
+            partial(worker_pool.run, jobs=settings.jobs, should_stop=partial(settings.is_expired, started_at))
+        )
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
     counted, controls = list[FailureMode](), Controls()
-    for failure in result.stories:
+    for failure in result.failures:
         try:
-            with breakable():
+            with allow_interruption():
                 exemption = find_exemption(failure, subject.verb, controls)
         except Halted:
             exemption = "the gate was interrupted before it could check whether the fault alone causes this failure"
         if exemption:
-            result.tolerated += (replace(failure, excuse=exemption),)
+            result.tolerated_failures += (replace(failure, exemption_reason=exemption),)
         else:
-            explained = failure if settings.stopped() else add_first_failure(failure)
+            explained = failure if settings.should_stop() else add_first_failure(failure)
             counted.append(replace(explained, line=_find_cause_line(subject, explained)))
-    counted[: settings.replays] = [
-        replay_on_real_servers(worst, settings, worst.shortest.case) for worst in counted[: settings.replays]
+    counted[: settings.max_real_replays] = [
+        replay_on_real_servers(worst, settings, worst.shortest_run.case)
+        for worst in counted[: settings.max_real_replays]
     ]
     failures = tuple(
-        _rename_nodes(subject, failure, record=at < MAX_DETAILED_FAILURES and not settings.stopped())
+        _rename_nodes(subject, failure, record=at < MAX_DETAILED_FAILURES and not settings.should_stop())
         for at, failure in enumerate(counted)
     )
-    return replace(result, findings=findings, shapes=tuple(applicable), unfit=tuple(skipped), stories=failures)
+    return replace(
+        result, findings=findings, variants=tuple(applicable), skipped_variants=tuple(skipped), failures=failures
+    )
 
 
 def _runbook_names(subject: Subject, variant: ClusterVariant) -> RunbookNames:
@@ -125,11 +130,12 @@ def _rename_nodes(subject: Subject, failure: FailureMode, *, record: bool) -> Fa
 
     If ``record`` is set and names were replaced, also record the failure's timeline if it has none yet.
     """
-    names = _runbook_names(subject, failure.shape)
+    names = _runbook_names(subject, failure.variant)
     if not names.names:
         return failure
     return names.rename_in_failure(
-        failure, failure.played or (single_run.run_recorded(failure.shortest.case)[1] if record else None)
+        failure,
+        failure.simulated_recording or (single_run.run_recorded(failure.shortest_run.case)[1] if record else None),
     )
 
 
@@ -154,14 +160,14 @@ class StageRunner:
             stage_case = self._pending.popleft()
             while stage_case.case != summary.case:  # The run of that case was aborted.
                 stage_case = self._pending.popleft()
-            self._runs.append((stage_case.stage, stage_case.shape, summary))
-            if not stage_case.shape.like:
-                self._cells[stage_case.shape.members] = max(
-                    stage_case.cells, self._cells.get(stage_case.shape.members, 0)
+            self._runs.append((stage_case.stage, stage_case.variant, summary))
+            if not stage_case.variant.known_failure:
+                self._cells[stage_case.variant.members] = max(
+                    stage_case.fault_step_combinations, self._cells.get(stage_case.variant.members, 0)
                 )
-            failed += is_failed_run(summary, stage_case.shape)
+            failed += is_failed_run(summary, stage_case.variant)
             self._report_progress(stage_case.stage, len(self._runs), failed)
-        if self._settings.stopped():
+        if self._settings.should_stop():
             self._stop_reason = INTERRUPTED
         elif self._pending or len(self._is_complete) < len(self._stages) or not all(self._is_complete.values()):
             budget, runs = self._settings.budget, self._settings.runs
@@ -175,7 +181,7 @@ class StageRunner:
         """
         share, started, runs = 0.0, 0, self._settings.runs
         for stage in self._stages:
-            share += stage.share
+            share += stage.budget_share
             self._is_complete[stage.name] = False
             for number, stage_case in enumerate(stage.cases()):
                 enough = runs is not None and started >= runs * share
@@ -209,26 +215,26 @@ class StageRunner:
             (shape.members, cell)
             for name, shape, run_summary in runs
             if name == "faults"
-            for cell in cells([run_summary.case])
+            for cell in fault_step_combinations([run_summary.case])
         }
         return GateResult(
             subject=subject,
             digest=digest,
             findings=(),
-            shapes=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
-            unfit=(),
+            variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
+            skipped_variants=(),
             stages=tuple(stages),
-            stories=tuple(
+            failures=tuple(
                 group_failures([run for run in runs if run[0] != "pairs" or run[2].verdict is Verdict.UNSAFE])
             ),
-            tolerated=tuple(
+            tolerated_failures=tuple(
                 group_failures([run for run in runs if run[0] == "pairs" and run[2].verdict is Verdict.STUCK])
             ),
-            figures=compute_metrics(runs),
+            metrics=compute_metrics(runs),
             seconds=self._settings.clock() - self._started_at,
-            partial=self._stop_reason,
+            incomplete_reason=self._stop_reason,
             strict=self._settings.strict,
-            slow=describe_long_stall(runs),
+            long_stall_description=describe_long_stall(runs),
             coverage=(len(tried), sum(self._cells.values()) if all(self._cells.values()) else 0),
         )
 
@@ -240,25 +246,25 @@ def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
     """
     if not subject.file:
         return 0
-    when = find_violation_time(failure.shortest.reasons[0])
-    events = (find_tag(message, StepEvent) for at, message in failure.shortest.story if when is None or at <= when)
-    procedure, view = subject.to_runbook(failure.shape)
+    when = find_violation_time(failure.shortest_run.reasons[0])
+    events = (find_tag(message, StepEvent) for at, message in failure.shortest_run.story if when is None or at <= when)
+    procedure, view = subject.to_runbook(failure.variant)
     steps = [
         procedure.steps[event.number - 1]
         for event in events
         if event is not None and event.number <= len(procedure.steps)
     ]
-    if failure.shortest.case.hits and failure.verdict is not Verdict.UNSAFE:
+    if failure.shortest_run.case.hits and failure.verdict is not Verdict.UNSAFE:
         return steps[-1].line if steps else subject.line  # The step at which the run got stuck.
     causes = [
         finding.line
         for finding in lint(procedure, view)
-        if finding.rule in ROOT_CAUSE_RULES and not failure.shortest.case.hits
+        if finding.rule in ROOT_CAUSE_RULES and not failure.shortest_run.case.hits
     ]
     changes = [written.line for written in steps if not written.step.read_only]
     return next((written.line for written in steps if written.line in causes), changes[-1] if changes else subject.line)
 
 
-def replay_on_real_servers(story: FailureMode, settings: GateSettings, case: Case) -> FailureMode:
+def replay_on_real_servers(failure: FailureMode, settings: GateSettings, case: Case) -> FailureMode:
     """Replay ``case`` on real servers. See :func:`harness.addons.gate.real_replay.replay_failure`."""
-    return replay_failure(story, case, settings.time_scale, settings.budget, settings.stopped)
+    return replay_failure(failure, case, settings.time_scale, settings.budget, settings.should_stop)

@@ -12,14 +12,14 @@ from harness.rehearsal.single_run import Verdict
 from harness.util.tagged_text import has_tag
 
 
-def find_exemption(story: FailureMode, verb: str, controls: Controls | None = None) -> str:
-    """Return why the failure ``story`` is not the procedure's fault, or "" if it counts against the procedure.
+def find_exemption(failure: FailureMode, verb: str, controls: Controls | None = None) -> str:
+    """Return why the failure ``failure`` is not the procedure's fault, or "" if it counts against the procedure.
 
     Only a run that gets stuck after a single fault can be exempt. ``controls`` caches the comparison runs that decide
     this, so pass the same object for all failures.
     """
-    run, hits = story.shortest, story.shortest.case.hits
-    if story.verdict is not Verdict.STUCK or len(hits) != 1:
+    run, hits = failure.shortest_run, failure.shortest_run.case.hits
+    if failure.verdict is not Verdict.STUCK or len(hits) != 1:
         return ""
     operator_fault, is_lost = fault_catalogue.get_fault(hits[0].trouble).hands, hits[0].trouble == "node-loss"
     is_target = hits[0].node == run.case.wanted.node

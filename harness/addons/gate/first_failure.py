@@ -23,12 +23,15 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
     """
     if failure.verdict is not Verdict.REFUSED:
         return failure
-    summary, recording = single_run.run_recorded(failure.shortest.case)
+    summary, recording = single_run.run_recorded(failure.shortest_run.case)
     if (step := first_failed_step(recording)) is None:
-        return replace(failure, shortest=summary, played=recording)
+        return replace(failure, shortest_run=summary, simulated_recording=recording)
     reason = f"the plan stops at step {step.number} ({step.title}): {step.reply}"
     first_attempt = tuple(event for event in summary.story if event[0] <= (step.ended or step.started))
     shortest = replace(summary, reasons=(reason,), story=first_attempt)
     return replace(
-        failure, words=normalize_reason(reason), shortest=shortest, played=replace(recording, reasons=(reason,))
+        failure,
+        words=normalize_reason(reason),
+        shortest_run=shortest,
+        simulated_recording=replace(recording, reasons=(reason,)),
     )

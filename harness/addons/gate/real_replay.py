@@ -20,7 +20,7 @@ from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason, violated_invariants
 from harness.tape import ScheduleSource
-from harness.util.signals import Halted, StopFlag, breakable
+from harness.util.signals import Halted, StopFlag, allow_interruption
 
 MIN_REPLAY_SECONDS = 120.0
 MAX_REPLAY_SLOWDOWN = 1.5
@@ -36,22 +36,26 @@ def replay_failure(
     much longer than expected is stopped.
     """
     if reason := executors.unavailable_reason("ovsdb"):
-        return replace(failure, replayed=f"not run on real servers: {reason}")
+        return replace(failure, replay_skip_reason=f"not run on real servers: {reason}")
     case = replace(case, spec=replace(case.spec, time_scale=time_scale)).with_schedule(ScheduleSource())
-    simulated = failure.played or single_run.run_recorded(failure.shortest.case)[1]
-    failure = replace(failure, played=simulated)
-    expected = (simulated.ended - simulated.began) * time_scale
+    simulated = failure.simulated_recording or single_run.run_recorded(failure.shortest_run.case)[1]
+    failure = replace(failure, simulated_recording=simulated)
+    expected = (simulated.ended - simulated.started) * time_scale
     seconds = None if budget is None else max(MIN_REPLAY_SECONDS, MAX_REPLAY_SLOWDOWN * expected)
     try:
-        with _time_limit(stop, seconds), breakable():
+        with _time_limit(stop, seconds), allow_interruption():
             real, recording = single_run.run_recorded(translate_to_backend(case, "ovsdb"), "ovsdb")
     except Halted:
         if stop() or seconds is None:
-            return replace(failure, replayed="not run on real servers: interrupted")
-        return replace(failure, replayed=f"on real servers: inconclusive: the replay timed out after {seconds:.0f} s")
+            return replace(failure, replay_skip_reason="not run on real servers: interrupted")
+        return replace(
+            failure, replay_skip_reason=f"on real servers: inconclusive: the replay timed out after {seconds:.0f} s"
+        )
     except (OvnswapError, WaitTimeout, OSError) as error:
-        return replace(failure, replayed=f"not run on real servers: {error}")
-    return replace(failure, real=real, recording=recording, replay_mismatch=find_mismatch(failure, real, recording))
+        return replace(failure, replay_skip_reason=f"not run on real servers: {error}")
+    return replace(
+        failure, real_server_run=real, recording=recording, replay_mismatch=find_mismatch(failure, real, recording)
+    )
 
 
 @contextmanager
@@ -75,15 +79,17 @@ def find_mismatch(failure: FailureMode, real: RunSummary, recording: Recording) 
     if real.verdict in (Verdict.DONE, Verdict.VOID):
         return "the failure did not occur"
     stopped_at = first_failed_step(recording)
-    if failure.verdict is not Verdict.UNSAFE and failure.shortest.case.wanted.procedure != ProcedureName.SCRIPT:
+    if failure.verdict is not Verdict.UNSAFE and failure.shortest_run.case.wanted.procedure != ProcedureName.SCRIPT:
         # A timeout at any step gives the same "incomplete" result, so also require that the same step failed.
-        simulated = first_failed_step(failure.played or single_run.run_recorded(failure.shortest.case)[1])
+        simulated = first_failed_step(
+            failure.simulated_recording or single_run.run_recorded(failure.shortest_run.case)[1]
+        )
         simulated_step, real_step = (f"step {step.number}" if step else "no step" for step in (simulated, stopped_at))
         if simulated_step != real_step:
             return f"{real_step} failed, but {simulated_step} failed in the simulator"
         if failure.verdict is real.verdict is Verdict.REFUSED:
             return ""
-    expected, actual = _failed_properties(failure.shortest), _failed_properties(real)
+    expected, actual = _failed_properties(failure.shortest_run), _failed_properties(real)
     if real.has_failed and expected[0] in actual:
         return ""
     where = f", and the run stopped at step {stopped_at.number}" if stopped_at else ""

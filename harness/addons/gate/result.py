@@ -13,7 +13,7 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
-from harness.rehearsal.receipt import EXTENTS, coverage_extent, is_interrupted
+from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
@@ -34,9 +34,9 @@ class FailureMode:
     Attributes:
         count: The number of runs in the group.
         stages: The gate stages in which the failure occurred.
-        shapes: The number of cluster variants on which it occurred.
+        variant_count: The number of cluster variants on which it occurred.
         line: The runbook line to which the failure is attributed.
-        real: The result of replaying the shortest run on real ovsdb-server processes, if it was replayed.
+        real_server_run: The result of replaying the shortest run on real ovsdb-server processes, if it was replayed.
         recording: The timeline of that replay.
     """
 
@@ -44,24 +44,24 @@ class FailureMode:
     words: str
     count: int
     stages: tuple[str, ...]
-    shapes: int
-    shape: ClusterVariant
-    shortest: RunSummary
+    variant_count: int
+    variant: ClusterVariant
+    shortest_run: RunSummary
     line: int = 0
-    real: RunSummary | None = None
+    real_server_run: RunSummary | None = None
     recording: Recording | None = None
-    excuse: str = ""
+    exemption_reason: str = ""
     """The reason why this failure is not held against the procedure, or "" if it is.
 
     It is also "" for a run with two faults that only got stuck, although such a run does not fail the gate.
     """
-    replayed: str = ""
+    replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
     release: str = ""
     """The Kube-OVN release, if the failure occurs only on that release and the release itself deletes databases."""
     file: str = ""
     """The file that contains ``line``, if it is a file that the runbook calls."""
-    played: Recording | None = None
+    simulated_recording: Recording | None = None
     """The timeline of the shortest run, if already recorded. Only a plan's run can be recorded later."""
     replay_mismatch: str = ""
     """The reason why the replay on real servers does not confirm this failure, or "" if it failed the same check."""
@@ -71,72 +71,73 @@ class FailureMode:
     @property
     def is_confirmed(self) -> bool:
         """Whether the replay on real servers failed the same check as the simulated run."""
-        return self.real is not None and not self.replay_mismatch
+        return self.real_server_run is not None and not self.replay_mismatch
 
 
 @dataclass(frozen=True, slots=True)
 class StageResult:
     """The statistics of one gate stage, which is a group of test cases such as all runs with one fault.
 
-    ``tried`` counts all runs, ``bad`` the failed runs, and ``void`` the runs whose fault had no effect. ``whole`` is
-    true if every case of the stage ran.
+    ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and ``ineffective_runs`` the runs whose fault had
+    no effect. ``is_complete`` is true if every case of the stage ran.
     """
 
     name: str
     words: str
-    tried: int
-    bad: int
-    void: int
-    whole: bool
-    cpu: float
+    total_runs: int
+    failed_runs: int
+    ineffective_runs: int
+    is_complete: bool
+    cpu_seconds: float
 
 
 @dataclass(frozen=True, slots=True)
 class GateMetrics:
     """The metrics used to compare two procedures.
 
-    Durations are the maximum over the fault-free runs on each cluster, in simulated seconds. ``survived`` is the
+    Durations are the maximum over the fault-free runs on each cluster, in simulated seconds. ``pass_percent`` is the
     percentage of runs that passed, excluding runs whose fault had no effect.
     """
 
-    stall: Mapping[str, float]
-    at_zero: Mapping[str, float]
-    without: Mapping[str, float]
-    survived: float
-    lowest: int
+    stall_seconds: Mapping[str, float]
+    zero_tolerance_seconds: Mapping[str, float]
+    quorum_loss_seconds: Mapping[str, float]
+    pass_percent: float
+    lowest_tolerance: int
 
 
 @dataclass(slots=True)
 class GateResult:
     """The gate's result for one procedure, runbook or script.
 
-    ``shapes`` lists the tested clusters, and ``unfit`` lists the skipped clusters with the reason. ``stories`` lists
-    the failures that count against the procedure, and ``tolerated`` lists those that do not.
+    ``variants`` lists the tested clusters, and ``skipped_variants`` lists the skipped clusters with the reason.
+    ``failures`` lists the failures that count against the procedure, and ``tolerated_failures`` lists those that do
+    not.
     """
 
     subject: Subject
     digest: str
     findings: tuple[LintFinding, ...]
-    shapes: tuple[ClusterVariant, ...]
-    unfit: tuple[tuple[ClusterVariant, str], ...]
+    variants: tuple[ClusterVariant, ...]
+    skipped_variants: tuple[tuple[ClusterVariant, str], ...]
     stages: tuple[StageResult, ...]
-    stories: tuple[FailureMode, ...]
-    tolerated: tuple[FailureMode, ...]
-    figures: GateMetrics
+    failures: tuple[FailureMode, ...]
+    tolerated_failures: tuple[FailureMode, ...]
+    metrics: GateMetrics
     seconds: float
-    partial: str = ""
-    worse: tuple[str, ...] = ()
+    incomplete_reason: str = ""
+    regressions: tuple[str, ...] = ()
     """The metrics in which this procedure is worse than the baseline procedure that it was compared with."""
     strict: bool = False
-    base: str = ""
-    base_figures: GateMetrics | None = None
-    slow: str = ""
+    baseline_name: str = ""
+    baseline_metrics: GateMetrics | None = None
+    long_stall_description: str = ""
     """A description of the fault-free run whose write stall exceeds the limit, if any."""
-    only_read: str = ""
+    not_run_reason: str = ""
     """The reason why the file was neither interpreted nor run, or "" if it was."""
     refused: tuple[UnsupportedCommand, ...] = ()
     """The program's commands that the lab could not execute."""
-    at_least: str | None = None
+    min_coverage: str | None = None
     """The minimum coverage level required to pass."""
     coverage: tuple[int, int] = (0, 0)
     """The numbers of tested and of possible (fault kind, step) combinations."""
@@ -147,8 +148,10 @@ class GateResult:
 
     @property
     def coverage_level(self) -> str:
-        """How much of the step-by-fault matrix was tested, as one of :data:`harness.rehearsal.receipt.EXTENTS`."""
-        return coverage_extent(*self.coverage, self.partial)
+        """How much of the step-by-fault matrix was tested, as one of
+        :data:`harness.rehearsal.receipt.COVERAGE_LEVELS`.
+        """
+        return coverage_extent(*self.coverage, self.incomplete_reason)
 
     @property
     def errors(self) -> tuple[LintFinding, ...]:
@@ -165,11 +168,11 @@ class GateResult:
 
     @property
     def runs(self) -> int:
-        return sum(stage.tried - stage.void for stage in self.stages)
+        return sum(stage.total_runs - stage.ineffective_runs for stage in self.stages)
 
     @property
     def verdict(self) -> str:
-        if self.errors or self.stories or self.worse or self.slow:
+        if self.errors or self.failures or self.regressions or self.long_stall_description:
             return FAILED
         return INCONCLUSIVE if self.inconclusive_reason else PASSED
 
@@ -188,19 +191,19 @@ class GateResult:
                 "the program changes only a broken cluster, so no faults were injected; to inject some, run "
                 f"ovnswap rehearse {self.subject.file} --as-is --initial-fault FAULT@NODE --runs N"
             )
-        if self.subject.ends:
-            return f"line {self.subject.ends} cannot be simulated, and the later commands depend on it"
-        if is_interrupted(self.partial):
+        if self.subject.first_untestable_line:
+            return f"line {self.subject.first_untestable_line} cannot be simulated, and the later commands depend on it"
+        if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
-        effective = {stage.name: stage.tried - stage.void for stage in self.stages}
-        advice = f" ({self.partial}; raise the limit)" if self.partial else ""
+        effective = {stage.name: stage.total_runs - stage.ineffective_runs for stage in self.stages}
+        advice = f" ({self.incomplete_reason}; raise the limit)" if self.incomplete_reason else ""
         if not effective.get("calm"):
             return f"no fault-free run was completed{advice}"
         if not any(effective.get(name) for name in FAULT_STAGES):
             return f"no injected fault had any effect{advice}"
-        if self.at_least and EXTENTS.index(self.coverage_level) < EXTENTS.index(self.at_least):
+        if self.min_coverage and COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(self.min_coverage):
             cells = " ({:,} of {:,} combinations of fault and step)".format(*self.coverage) if self.coverage[1] else ""
-            return f"coverage is below --at-least {self.at_least}{cells}; raise --time-budget or --runs"
+            return f"coverage is below --at-least {self.min_coverage}{cells}; raise --time-budget or --runs"
         return ""
 
     @property
@@ -208,21 +211,23 @@ class GateResult:
         """The reasons for a failed verdict, with the most severe first."""
         messages = [
             f"{count_noun(failure.count, 'run')} ended {failure.verdict.value}: {failure.words}"
-            for failure in self.stories
+            for failure in self.failures
         ]
-        messages += [*([self.slow] if self.slow else []), *self.worse]
+        messages += [*([self.long_stall_description] if self.long_stall_description else []), *self.regressions]
         rules = list(dict.fromkeys(finding.rule for finding in self.errors))
         if rules:
             messages.append(f"lint: {', '.join(rules)}")
         return tuple(messages)
 
 
-def is_failed_run(summary: RunSummary, shape: ClusterVariant) -> bool:
+def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
     """Return whether a run counts against its procedure.
 
     A run whose plan is refused also counts, unless a fault was injected or the cluster reproduces a known failure.
     """
-    return summary.has_failed or (summary.verdict is Verdict.REFUSED and not summary.case.hits and not shape.like)
+    return summary.has_failed or (
+        summary.verdict is Verdict.REFUSED and not summary.case.hits and not variant.known_failure
+    )
 
 
 def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[FailureMode]:
@@ -260,7 +265,7 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
         failures,
         key=lambda failure: (
             failure.verdict is not Verdict.UNSAFE,
-            len(failure.shortest.case.hits),
+            len(failure.shortest_run.case.hits),
             -failure.count,
             failure.words,
         ),

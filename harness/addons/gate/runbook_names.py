@@ -56,11 +56,14 @@ class RunbookNames:
 
         Its test case keeps the simulated names, so that it can be replayed.
         """
-        run = failure.shortest
+        run = failure.shortest_run
         events = tuple((at, self.rename_in_text(message)) for at, message in run.story)
         shortest = replace(run, reasons=tuple(map(self.rename_in_text, run.reasons)), story=events)
         return replace(
-            failure, shortest=shortest, played=recording and self._rename_in_recording(recording), lab_nodes=self.note
+            failure,
+            shortest_run=shortest,
+            simulated_recording=recording and self._rename_in_recording(recording),
+            lab_nodes=self.note,
         )
 
     def _rename_in_recording(self, recording: Recording) -> Recording:
@@ -68,9 +71,11 @@ class RunbookNames:
             recording,
             reasons=tuple(map(self.rename_in_text, recording.reasons)),
             attempts=tuple(map(self._rename_in_attempt, recording.attempts)),
-            lanes=tuple(replace(lane, node=self.rename_in_text(lane.node)) for lane in recording.lanes),
+            server_timelines=tuple(
+                replace(lane, node=self.rename_in_text(lane.node)) for lane in recording.server_timelines
+            ),
             marks=tuple(replace(mark, words=self.rename_in_text(mark.words)) for mark in recording.marks),
-            labels={host: self.rename_in_text(node) for host, node in recording.labels.items()},
+            node_names={host: self.rename_in_text(node) for host, node in recording.node_names.items()},
         )
 
     def _rename_in_attempt(self, attempt: RecordedAttempt) -> RecordedAttempt:

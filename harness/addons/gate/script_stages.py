@@ -24,7 +24,7 @@ from harness.addons.gate.script_campaign import (
     find_causing_change,
     lint_script_run,
 )
-from harness.addons.gate.stages import SEEDS, GateStage, StageCase, build_stages, select_applicable_clusters
+from harness.addons.gate.stages import SEEDS_PER_CLUSTER, GateStage, StageCase, build_stages, select_applicable_clusters
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.script_recording import build_recording
@@ -48,7 +48,7 @@ BASELINE_CLUSTERS = 5
 def gate_program(
     subject: Subject,
     settings: GateSettings,
-    tell: GateProgressCallback = lambda stage, runs, bad: None,
+    on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     notify: Notify = discard,
 ) -> GateResult:
     """Run a program without faults on several clusters, then with a fault at each change that it makes.
@@ -61,19 +61,21 @@ def gate_program(
     baseline: list[StageCase] = []
     for row, versions in enumerate(islice(cycle(settings.profiles), BASELINE_CLUSTERS)):
         shape = ClusterVariant(inferred.members, "run as it is", bool(row % 2), versions, base=inferred)
-        case = Case(SCRIPT_REQUEST, replace(inferred, versions=versions), seed=row or None, moved=shape.moved)
+        case = Case(
+            SCRIPT_REQUEST, replace(inferred, versions=versions), seed=row or None, moved=shape.has_moved_leader
+        )
         baseline.append(StageCase("calm", shape, case))
     runner, share = _ScriptRunner(subject, script, baseline[0].case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
     result = runner.run_stages(
-        tell,
+        on_progress,
         GateStage("calm", share, "without faults", lambda: iter(baseline)),
         GateStage("faults", 1 - share, "with one fault at a change", lambda: runner.generate_fault_cases(baseline[:1])),
     )
-    if settings.stopped():
+    if settings.should_stop():
         return result
     lint_findings = lint_script_run(
-        subject, baseline[0].case.spec, runner.first, script.make_rerun_callback(baseline[0].case, settings.stopped)
+        subject, baseline[0].case.spec, runner.first, script.make_rerun_callback(baseline[0].case, settings.should_stop)
     )
     result.findings = tuple(dict.fromkeys([*lint_findings, *result.findings]))
     runner.add_branch_findings(result, baseline[0].case.spec)
@@ -87,8 +89,8 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     """
     started_at, path = settings.clock(), Path(subject.file)
     case = as_is.build_script_case(path, subject.base, None, subject.arguments)
-    calm = Script(path, subject.arguments, subject.data).run(case, settings.stopped)
-    idle = None if calm.changes else as_is.lint_idle_program(subject, case.spec, calm, settings.stopped)
+    calm = Script(path, subject.arguments, subject.data).run(case, settings.should_stop)
+    idle = None if calm.changes else as_is.lint_idle_program(subject, case.spec, calm, settings.should_stop)
     if idle is None:
         return None
     no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
@@ -98,7 +100,7 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
 def gate_runbook(
     subject: Subject,
     settings: GateSettings,
-    tell: GateProgressCallback = lambda stage, runs, bad: None,
+    on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     notify: Notify = discard,
 ) -> GateResult:
     """Interpret a procedure that lint has parsed, in all stages and on all applicable clusters.
@@ -122,11 +124,11 @@ def gate_runbook(
                 yield StageCase("corpus", shape, replace(_to_script_case(case), hits=hits))
 
     def schedules() -> Iterator[StageCase]:
-        for seed in range(1, SEEDS + 1):
+        for seed in range(1, SEEDS_PER_CLUSTER + 1):
             for stage_case in baseline:
                 yield StageCase(
                     "schedules",
-                    stage_case.shape,
+                    stage_case.variant,
                     replace(stage_case.case, seed=seed, pace=KUBECTL_SECONDS * (seed % 2)),
                 )
 
@@ -151,11 +153,11 @@ def gate_runbook(
         pairs,
         settings.corpus,
     )
-    result = runner.run_stages(tell, *stages)
-    result.findings, result.unfit = (*subject.findings(shapes[0]), *result.findings), tuple(skipped)
+    result = runner.run_stages(on_progress, *stages)
+    result.findings, result.skipped_variants = (*subject.findings(shapes[0]), *result.findings), tuple(skipped)
     runner.add_branch_findings(result, None)
-    worst = [runner.replay_failure(failure, lines) for failure in result.stories[: settings.replays]]
-    result.stories = (*worst, *result.stories[len(worst) :])
+    worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
+    result.failures = (*worst, *result.failures[len(worst) :])
     return result
 
 
@@ -169,8 +171,8 @@ class _ScriptRunner:
 
     def __init__(self, subject: Subject, script: Script, case: Case, settings: GateSettings, notify: Notify) -> None:
         self._subject, self._script, self._settings, self._started_at = subject, script, settings, settings.clock()
-        self.first = script.run(case, settings.stopped)
-        if not settings.stopped():
+        self.first = script.run(case, settings.should_stop)
+        if not settings.should_stop():
             as_is.require_changes(script.path, self.first)
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
@@ -184,19 +186,20 @@ class _ScriptRunner:
         """
         changes, sizes = (
             len(self.first.changes),
-            dict.fromkeys(stage_case.shape.members for stage_case in fault_free_cases),
+            dict.fromkeys(stage_case.variant.members for stage_case in fault_free_cases),
         )
         turns = [
-            cycle([stage_case for stage_case in fault_free_cases if stage_case.shape.members == size]) for size in sizes
+            cycle([stage_case for stage_case in fault_free_cases if stage_case.variant.members == size])
+            for size in sizes
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         for hit in as_is.enumerate_script_faults(largest, changes, None):
             for stage_case in map(next, turns):
                 node = stage_case.case.spec.node_names()[
-                    largest.node_names().index(hit.node) % stage_case.shape.members
+                    largest.node_names().index(hit.node) % stage_case.variant.members
                 ]
                 case = replace(stage_case.case, hits=(replace(hit, node=node),))
-                yield StageCase("faults", stage_case.shape, case, changes * len(FAULTS))
+                yield StageCase("faults", stage_case.variant, case, changes * len(FAULTS))
 
     def add_branch_findings(self, result: GateResult, spec: ClusterSpec | None) -> None:
         """Add the findings for commands that no run reached, unless ``result`` has already failed.
@@ -204,9 +207,9 @@ class _ScriptRunner:
         ``spec`` is the cluster for further runs, or None if the file cannot be run as written.
         """
         subject, runs = self._subject, [self.first, *self._results.values()]
-        if result.verdict != FAILED and self.first.misled == inf and not self._settings.stopped():
+        if result.verdict != FAILED and self.first.misled == inf and not self._settings.should_stop():
             report = check_branches(
-                self._script.path, subject.data, self._script.arguments, runs, spec, self._settings.stopped
+                self._script.path, subject.data, self._script.arguments, runs, spec, self._settings.should_stop
             )
             result.findings += report.findings
 
@@ -230,13 +233,15 @@ class _ScriptRunner:
 
         The interpreter cannot run on the real servers' clock, so the replay uses the steps parsed from the same lines.
         """
-        case, hits = failure.shortest.case, list[PlannedFault]()
+        case, hits = failure.shortest_run.case, list[PlannedFault]()
         for hit in case.hits:
             line = self.first.changes[hit.step - 1].line if hit.step else 0
             hits.append(replace(hit, step=min(len(lines), 1 + sum(step_line < line for step_line in lines))))
-        if not self._subject.ends and not failure.shape.like:
+        if not self._subject.first_untestable_line and not failure.variant.known_failure:
             with suppress(BadInput):
-                steps = replace(self._subject.case(failure.shape, pace=case.pace or READING_SECONDS), hits=tuple(hits))
+                steps = replace(
+                    self._subject.case(failure.variant, pace=case.pace or READING_SECONDS), hits=tuple(hits)
+                )
                 return replay_on_real_servers(failure, self._settings, steps)
         return failure
 
@@ -249,16 +254,16 @@ class _ScriptRunner:
         runs.run_cases(self._summaries)
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
-            check_missing_timeout(subject, outcome.last)
+            check_missing_timeout(subject, outcome.last_call)
             for outcome in outcomes
-            if outcome.hurt and outcome.last and outcome.waiting_line and not outcome.failures
+            if outcome.has_injected_fault and outcome.last_call and outcome.waiting_line and not outcome.failures
         )
         others = [outcome.way for outcome in outcomes if outcome.way != self.first.way == INTERPRETED]
         return replace(
             result,
             findings=tuple(dict.fromkeys(filter(None, waits))),
-            stories=tuple(map(self._with_cause, result.stories)),
-            partial="" if self._has_failed and not self._settings.stopped() else result.partial,
+            failures=tuple(map(self._with_cause, result.failures)),
+            incomplete_reason="" if self._has_failed and not self._settings.should_stop() else result.incomplete_reason,
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others
@@ -269,7 +274,9 @@ class _ScriptRunner:
         settings, first = self._settings, (next(cases), self.first)
         until = self._started_at + (settings.budget or inf)
         rest = takewhile(lambda _: not self._has_failed, cases)
-        for case, result in chain([first], campaign(self._script.run, rest, settings.jobs, settings.stopped, until)):
+        for case, result in chain(
+            [first], campaign(self._script.run, rest, settings.jobs, settings.should_stop, until)
+        ):
             if result is not None and not result.stopped:
                 self._results[case], summary = result, result.summary(case)
                 if result.stall is not None:  # The cluster ends up healthy, but writes stalled for too long.
@@ -279,10 +286,10 @@ class _ScriptRunner:
                 yield summary
 
     def _with_cause(self, failure: FailureMode) -> FailureMode:
-        case = failure.shortest.case
-        result, rerun = self._results[case], self._script.make_rerun_callback(case, self._settings.stopped)
+        case = failure.shortest_run.case
+        result, rerun = self._results[case], self._script.make_rerun_callback(case, self._settings.should_stop)
         change = (
             result.suspect_change if case.hits else find_causing_change(self._subject, case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
-        recording = build_recording(result, failure.shortest, change)
-        return replace(failure, line=change.line, file=change.file, played=recording)
+        recording = build_recording(result, failure.shortest_run, change)
+        return replace(failure, line=change.line, file=change.file, simulated_recording=recording)

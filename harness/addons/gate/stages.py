@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain, islice
 
-from harness.addons.gate.cluster_matrix import PROFILES, ClusterVariant
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
 from harness.addons.gate.subject import Subject
 from harness.cluster import Versions
@@ -24,7 +24,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.search import fault_plans, single_faults
-from harness.rehearsal.statistics import cells
+from harness.rehearsal.statistics import fault_step_combinations
 
 READING_SECONDS = 15.0
 """The time that a careful operator takes to read each command's output, in simulated seconds."""
@@ -35,7 +35,7 @@ PCT_DEPTH = 3
 
 Task priorities change ``PCT_DEPTH - 1`` times in such a run.
 """
-SEEDS = 40
+SEEDS_PER_CLUSTER = 40
 """The number of runs with random delays and event ordering for each cluster."""
 
 
@@ -43,13 +43,13 @@ SEEDS = 40
 class StageCase:
     """A test case with its gate stage and cluster.
 
-    ``cells`` is the number of (fault kind, step) combinations on that cluster.
+    ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
     """
 
     stage: str
-    shape: ClusterVariant
+    variant: ClusterVariant
     case: Case
-    cells: int = 0
+    fault_step_combinations: int = 0
 
 
 CaseGenerator = Callable[[], Iterator[StageCase]]
@@ -57,19 +57,19 @@ CaseGenerator = Callable[[], Iterator[StageCase]]
 
 @dataclass(frozen=True, slots=True)
 class GateStage:
-    """A stage of the gate, with its ``share`` of the time budget and a function that generates its ``cases``."""
+    """A stage of the gate, with its ``budget_share`` of the time budget and a function that generates its ``cases``."""
 
     name: str
-    share: float
+    budget_share: float
     words: str
     cases: CaseGenerator
 
 
 def build_plan_stages(
     subject: Subject,
-    chosen: Sequence[ClusterVariant],
+    variants: Sequence[ClusterVariant],
     entries: Sequence[CorpusEntry] = (),
-    profiles: Sequence[Versions] = PROFILES,
+    profiles: Sequence[Versions] = VERSION_PROFILES,
 ) -> tuple[GateStage, ...]:
     """Return all stages for a plan. ``entries`` is the corpus of known failures."""
 
@@ -80,16 +80,16 @@ def build_plan_stages(
         )
 
     others = [
-        partial(generate, subject, chosen)
+        partial(generate, subject, variants)
         for generate in (generate_schedule_cases, generate_single_fault_cases, generate_fault_pair_cases)
     ]
     return build_stages(
-        partial(generate_baseline_cases, subject, chosen), corpus, others[0], others[1], others[2], entries
+        partial(generate_baseline_cases, subject, variants), corpus, others[0], others[1], others[2], entries
     )
 
 
 def build_stages(
-    calm: CaseGenerator,
+    fault_free_cases: CaseGenerator,
     corpus: CaseGenerator,
     schedules: CaseGenerator,
     faults: CaseGenerator,
@@ -99,7 +99,7 @@ def build_stages(
     """Build the stages from their case generators, with the cheapest and most informative stages first."""
     corpus_description = "in scenarios of known failures" + ("" if entries else " (none loaded; use --corpus DIR)")
     return (
-        GateStage("calm", 0.2, "without faults, with and without pauses between commands", calm),
+        GateStage("calm", 0.2, "without faults, with and without pauses between commands", fault_free_cases),
         GateStage("corpus", 0.1, corpus_description, corpus),
         GateStage("schedules", 0.15, "without faults, with random delays and event orders", schedules),
         GateStage("faults", 0.4, "with one fault", faults),
@@ -107,15 +107,15 @@ def build_stages(
     )
 
 
-def generate_baseline_cases(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[StageCase]:
-    for shape in chosen:
+def generate_baseline_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+    for shape in variants:
         for pace in (0.0, READING_SECONDS):
             yield StageCase("calm", shape, subject.case(shape, pace=pace))
 
 
-def generate_schedule_cases(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[StageCase]:
-    for seed in range(1, SEEDS + 1):
-        for shape in chosen:
+def generate_schedule_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+    for seed in range(1, SEEDS_PER_CLUSTER + 1):
+        for shape in variants:
             case = subject.case(shape, seed, READING_SECONDS if seed % 2 else 0.0)
             yield StageCase("schedules", shape, replace(case, depth=PCT_DEPTH if seed % 3 == 0 else 0))
 
@@ -124,20 +124,20 @@ def select_gate_faults() -> list[fault_catalogue.NamedFault]:
     return [fault for name, fault in fault_catalogue.FAULTS.items() if name not in UNSURVIVABLE_FAULTS]
 
 
-def generate_single_fault_cases(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+def generate_single_fault_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
     """Yield every single-fault case on each cluster where the procedure passes without faults.
 
     Each cluster starts with cases that inject each fault type once at each step. Clusters of equal size begin at
     different offsets in that list, so that together they cover every (fault type, step) pair sooner.
     """
-    sizes, started = Counter(shape.members for shape in chosen), Counter[int]()
+    sizes, started = Counter(shape.members for shape in variants), Counter[int]()
 
     def cases_for(shape: ClusterVariant) -> list[StageCase]:
         case, size = subject.case(shape), shape.members
         fault_cases = fault_plans.order_in_rounds(
             single_faults.single_faults(case, _find_injection_points(case), select_gate_faults())
         )
-        count = len(cells(fault_cases))
+        count = len(fault_step_combinations(fault_cases))
         at = count * started[size] // sizes[size]
         started[size] += 1
         return [
@@ -145,10 +145,10 @@ def generate_single_fault_cases(subject: Subject, chosen: Sequence[ClusterVarian
             for fault_case in [*fault_cases[at:count], *fault_cases[:at], *fault_cases[count:]]
         ]
 
-    return round_robin(cases_for, chosen)
+    return round_robin(cases_for, variants)
 
 
-def generate_fault_pair_cases(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+def generate_fault_pair_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
     """Yield test cases with two faults each, sampled as a covering array instead of trying every combination."""
 
     def cases_for(shape: ClusterVariant) -> Iterator[StageCase]:
@@ -156,10 +156,10 @@ def generate_fault_pair_cases(subject: Subject, chosen: Sequence[ClusterVariant]
         if points := _find_injection_points(case):
             yield from (
                 StageCase("pairs", shape, pair_case)
-                for pair_case in fault_plans.pairs(case, points, select_gate_faults())
+                for pair_case in fault_plans.covering_fault_pairs(case, points, select_gate_faults())
             )
 
-    return round_robin(cases_for, chosen)
+    return round_robin(cases_for, variants)
 
 
 def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
@@ -170,13 +170,13 @@ def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
 
 
 def round_robin(
-    of: Callable[[ClusterVariant], Iterable[StageCase]], chosen: Sequence[ClusterVariant]
+    generate_cases: Callable[[ClusterVariant], Iterable[StageCase]], variants: Sequence[ClusterVariant]
 ) -> Iterator[StageCase]:
-    """Yield one test case from each cluster in ``chosen`` in turn, until all are exhausted.
+    """Yield one test case from each cluster in ``variants`` in turn, until all are exhausted.
 
-    The function ``of`` generates a cluster's cases, and is not called until that cluster's first turn.
+    The function ``generate_cases`` generates a cluster's cases, and is not called until that cluster's first turn.
     """
-    waiting = deque(chain.from_iterable(map(of, [shape])) for shape in chosen)
+    waiting = deque(chain.from_iterable(map(generate_cases, [shape])) for shape in variants)
     while waiting:
         remaining = waiting.popleft()
         for stage_case in islice(remaining, 1):
@@ -185,16 +185,16 @@ def round_robin(
 
 
 def partition_clusters(
-    subject: Subject, chosen: Sequence[ClusterVariant]
+    subject: Subject, variants: Sequence[ClusterVariant]
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
-    """Split ``chosen`` into the clusters on which to run the procedure, and the skipped clusters with the reason.
+    """Split ``variants`` into the clusters on which to run the procedure, and the skipped clusters with the reason.
 
     A cluster is skipped if the procedure does not apply to it or the plan's preflight checks refuse it. If a Python
     procedure is refused where ovnswap's own is allowed, the cluster is kept, so that the gate fails there.
     """
     applicable: list[ClusterVariant] = []
     skipped: list[tuple[ClusterVariant, str]] = []
-    for shape in chosen:
+    for shape in variants:
         try:
             plan, _ = subject.plan(shape)
         except BadInput as error:

@@ -11,7 +11,7 @@ from harness.addons.gate.cluster_matrix import (
     DEFAULT_SPEC,
     FIRST_LEADS,
     NEW,
-    PROFILES,
+    VERSION_PROFILES,
     ClusterVariant,
     cluster_variants,
     find_target_node,
@@ -36,7 +36,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 
 BUILT_IN_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
-VERBS = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
+OPERATIONS_BY_PROCEDURE = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
 _PLACEHOLDER_REQUEST = PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, "")
 KUBECTL_SECONDS = 0.5
 """The minimum duration of a runbook command in simulated seconds, which models kubectl's connection and round trip."""
@@ -47,7 +47,7 @@ def match_built_in_procedures(text: str) -> list[tuple[str, str]]:
     match = BUILT_IN_NAME.fullmatch(text)
     if match is None:
         return []
-    return [(match[1], verb) for verb in VERBS[match[1]] if match[2] in (None, verb)]
+    return [(match[1], verb) for verb in OPERATIONS_BY_PROCEDURE[match[1]] if match[2] in (None, verb)]
 
 
 @dataclass(slots=True)
@@ -60,10 +60,10 @@ class Subject:
         line: The line on which the procedure starts, or 0 if there is no file.
         data: The content of the file.
         node: The target node, if the user or the runbook names one.
-        sizes: The initial member counts to test.
-        own: Whether the runbook applies only to ``node`` in the cluster ``base``.
+        member_counts: The initial member counts to test.
+        is_cluster_specific: Whether the runbook applies only to ``node`` in the cluster ``base``.
         base: The cluster to test on if it has nodes. Otherwise, it only provides the installation settings.
-        froms: The files that describe ``base``.
+        cluster_files: The files that describe ``base``.
     """
 
     label: str
@@ -73,17 +73,17 @@ class Subject:
     line: int = 0
     data: bytes = b""
     node: str = ""
-    sizes: tuple[int, ...] = ()
-    own: bool = False
+    member_counts: tuple[int, ...] = ()
+    is_cluster_specific: bool = False
     base: ClusterSpec = DEFAULT_SPEC
-    froms: tuple[str, ...] = ()
-    ends: int = 0
+    cluster_files: tuple[str, ...] = ()
+    first_untestable_line: int = 0
     """The first line from which the file cannot be tested, or 0 if the whole file can be tested."""
-    typed: bool = False
+    runs_in_lab: bool = False
     """Whether the runbook should run in a lab, which may be able to execute the lines that cannot be simulated."""
     arguments: tuple[str, ...] = ()
     """The command-line arguments of a program."""
-    example: InferredCluster | None = None
+    example_cluster: InferredCluster | None = None
     """The example cluster that the file describes, if the procedure also applies to other clusters."""
     function: PythonProcedure | None = None
     """The code of a Python procedure."""
@@ -106,55 +106,60 @@ class Subject:
         """Whether the file also contains other procedures."""
         return bool(self.file) and self.label != self.file
 
-    def select_clusters(self, profiles: Sequence[Versions] = PROFILES) -> list[ClusterVariant]:
+    def select_clusters(self, profiles: Sequence[Versions] = VERSION_PROFILES) -> list[ClusterVariant]:
         """Return the clusters on which to test the procedure.
 
         A runbook for a specific node and cluster is tested only on that cluster. It runs both with the first node of
         NODE_IPS and with another member as the leader.
         """
         variants: list[ClusterVariant] = []
-        if not self.own:
-            for shape in cluster_variants(self.verb, self.sizes, profiles, self.base):
+        if not self.is_cluster_specific:
+            for shape in cluster_variants(self.verb, self.member_counts, profiles, self.base):
                 variants.append(shape)
-                if self.example is not None and self.example.spec.members == shape.members:
+                if self.example_cluster is not None and self.example_cluster.spec.members == shape.members:
                     # Use the file's own nodes if its target node has the required role.
-                    example_variant = replace(shape, base=self.example.spec)
-                    if shape.part == NEW or node_role(self.example.node, self.view(example_variant)) == shape.part:
+                    example_variant = replace(shape, base=self.example_cluster.spec)
+                    if (
+                        shape.target_role == NEW
+                        or node_role(self.example_cluster.node, self.view(example_variant)) == shape.target_role
+                    ):
                         variants[-1] = example_variant
             return variants
         for other_member_leads in (False, True)[: self.base.members]:
             shape = ClusterVariant(self.base.members, NEW, other_member_leads, profiles[0], base=self.base)
             variants.append(
-                shape if self.verb == PlanVerb.ADD else replace(shape, part=node_role(self.node, self.view(shape)))
+                shape
+                if self.verb == PlanVerb.ADD
+                else replace(shape, target_role=node_role(self.node, self.view(shape)))
             )
         other_versions = [
             replace(variants[row % len(variants)], versions=versions) for row, versions in enumerate(profiles[1:], 1)
         ]
         return [*variants, *other_versions]
 
-    def case(self, shape: ClusterVariant, seed: int | None = None, pace: float = 0.0) -> Case:
-        """Return the test case for the cluster variant ``shape``.
+    def case(self, variant: ClusterVariant, seed: int | None = None, pace: float = 0.0) -> Case:
+        """Return the test case for the cluster variant ``variant``.
 
         Raise :class:`BadInput` if the procedure does not apply to that cluster.
         """
-        if (shape, seed) not in self._plan_cache:
-            blank = Case(_PLACEHOLDER_REQUEST, shape.spec, seed=seed, moved=shape.moved)
+        if (variant, seed) not in self._plan_cache:
+            blank = Case(_PLACEHOLDER_REQUEST, variant.spec, seed=seed, moved=variant.has_moved_leader)
             with closing(open_lab(blank)) as lab:
                 view = lab.view()
-                node = self.node if self.own and shape.base.nodes else find_target_node(shape, view)
-                if self.example is not None and shape.base == self.example.spec:
-                    node = self.example.node
+                node = self.node if self.is_cluster_specific and variant.base.nodes else find_target_node(variant, view)
+                if self.example_cluster is not None and variant.base == self.example_cluster.spec:
+                    node = self.example_cluster.node
                 request = self.bind(view, node)
                 build_plan(request, view, lab.files)
-            self._plan_cache[shape, seed] = replace(blank, wanted=request)
-        case = self._plan_cache[shape, seed]
+            self._plan_cache[variant, seed] = replace(blank, wanted=request)
+        case = self._plan_cache[variant, seed]
         return replace(
             case, pace=max(pace, KUBECTL_SECONDS) if case.wanted.procedure == ProcedureName.RUNBOOK else pace
         )
 
-    def plan(self, shape: ClusterVariant) -> tuple[Plan, ClusterView]:
-        """Return the plan for the cluster variant ``shape``, and the cluster view that the plan is based on."""
-        case = self.case(shape)
+    def plan(self, variant: ClusterVariant) -> tuple[Plan, ClusterView]:
+        """Return the plan for the cluster variant ``variant``, and the cluster view that the plan is based on."""
+        case = self.case(variant)
         with closing(open_lab(case)) as lab:
             view = lab.view()
             return build_plan(case.wanted, view, lab.files), view
@@ -171,35 +176,39 @@ class Subject:
             is_refused = bool(build_plan(case.wanted, view, lab.files).refusals)
             return is_refused and not build_reference_plan(case.wanted, view, lab.files).refusals
 
-    def to_runbook(self, shape: ClusterVariant) -> tuple[Runbook, ClusterView]:
-        """Return the procedure as a runbook that can be linted, and the view of the cluster ``shape``.
+    def to_runbook(self, variant: ClusterVariant) -> tuple[Runbook, ClusterView]:
+        """Return the procedure as a runbook that can be linted, and the view of the cluster ``variant``.
 
         If the procedure has no file, step numbers serve as line numbers.
         """
-        plan, view = self.plan(shape)
+        plan, view = self.plan(variant)
         if not self.file:
             return plan_to_runbook(plan, view, self.label), view
         saved = self.saved_plan or runbook.read_saved_plan(self.data, self.file)
         return (plan_to_runbook(plan, view, self.file, saved[1]) if saved else self.read(view, plan.target.node)), view
 
-    def findings(self, shape: ClusterVariant) -> list[LintFinding]:
-        """Lint the procedure against the test cluster that ``shape`` describes."""
-        return list(lint.lint(*self.to_runbook(shape)))
+    def findings(self, variant: ClusterVariant) -> list[LintFinding]:
+        """Lint the procedure against the test cluster that ``variant`` describes."""
+        return list(lint.lint(*self.to_runbook(variant)))
 
     @property
     def default_cluster(self) -> ClusterVariant:
         """A default cluster against which the file can be parsed."""
-        return ClusterVariant(self.sizes[0] if self.sizes else 3, FIRST_LEADS, False, PROFILES[0], base=self.base)
+        return ClusterVariant(
+            self.member_counts[0] if self.member_counts else 3, FIRST_LEADS, False, VERSION_PROFILES[0], base=self.base
+        )
 
     @staticmethod
-    def view(shape: ClusterVariant) -> ClusterView:
-        """Return the initial view of the test cluster that ``shape`` describes."""
-        with closing(open_lab(Case(_PLACEHOLDER_REQUEST, shape.spec, moved=shape.moved))) as lab:
+    def view(variant: ClusterVariant) -> ClusterView:
+        """Return the initial view of the test cluster that ``variant`` describes."""
+        with closing(open_lab(Case(_PLACEHOLDER_REQUEST, variant.spec, moved=variant.has_moved_leader))) as lab:
             return lab.view()
 
     def read(self, view: ClusterView, node: str) -> Runbook:
         """Parse the file's procedure for ``node`` in the lab ``view``. Raise :class:`BadInput` if that fails."""
-        is_user_cluster = bool(self.froms) and {member.name for member in view.nodes} == set(self.base.node_names())
+        is_user_cluster = bool(self.cluster_files) and {member.name for member in view.nodes} == set(
+            self.base.node_names()
+        )
         procedures = runbook.read_runbook(self.data, self.file, view, node, lab=not is_user_cluster, verb=self.verb)
         return next(procedure for procedure in procedures if (procedure.verb, procedure.line) == (self.verb, self.line))
 
@@ -252,14 +261,17 @@ def plan_to_runbook(plan: Plan, view: ClusterView, name: str, lines: Sequence[in
 
 
 def built_in_subjects(
-    text: str, sizes: tuple[int, ...] = (), base: ClusterSpec = DEFAULT_SPEC, froms: tuple[str, ...] = ()
+    text: str, sizes: tuple[int, ...] = (), base: ClusterSpec = DEFAULT_SPEC, cluster_files: tuple[str, ...] = ()
 ) -> list[Subject]:
     """Return the subjects for a built-in name such as ``guarded`` or ``documented:remove``.
 
-    See :func:`subjects_from_file` for ``base`` and ``froms``.
+    See :func:`subjects_from_file` for ``base`` and ``cluster_files``.
     """
     matches = match_built_in_procedures(text)
-    return [Subject(f"{name}:{verb}", verb, name, sizes=sizes, base=base, froms=froms) for name, verb in matches]
+    return [
+        Subject(f"{name}:{verb}", verb, name, member_counts=sizes, base=base, cluster_files=cluster_files)
+        for name, verb in matches
+    ]
 
 
 def subject_from_function(
@@ -268,7 +280,15 @@ def subject_from_function(
     """Return the subject for a Python procedure. Import it now, so that an error is reported before the first run."""
     verb = function.resolve_verb(verb)
     function.accepts_options(verb)
-    return Subject(str(function), verb, str(function), sizes=sizes, base=base, froms=cluster_files, function=function)
+    return Subject(
+        str(function),
+        verb,
+        str(function),
+        member_counts=sizes,
+        base=base,
+        cluster_files=cluster_files,
+        function=function,
+    )
 
 
 def subject_from_saved_plan(
@@ -279,7 +299,7 @@ def subject_from_saved_plan(
         check = plan.refusals[0]
         why = f"{check.id}: {check.seen}"
         raise BadInput(f"{name} was refused when it was saved", why=why, todo="fix the problem, then plan again")
-    if plan.verb not in (*VERBS["guarded"], PlanVerb.REPAIR):
+    if plan.verb not in (*OPERATIONS_BY_PROCEDURE["guarded"], PlanVerb.REPAIR):
         raise BadInput(
             f"the gate cannot evaluate a saved {plan.verb} plan", todo=f"run ovnswap rehearse {name} instead"
         )
@@ -297,7 +317,7 @@ def subject_from_saved_plan(
         "",
         sizes,
         base=base,
-        froms=cluster_files,
+        cluster_files=cluster_files,
         saved_plan=stored,
     )
 
@@ -309,23 +329,38 @@ def subjects_from_file(
     verb: str = "",
     sizes: tuple[int, ...] = (),
     base: ClusterSpec = DEFAULT_SPEC,
-    froms: tuple[str, ...] = (),
+    cluster_files: tuple[str, ...] = (),
 ) -> list[Subject]:
     """Return a subject for each procedure in a file that performs the operation ``verb``, such as ``remove``.
 
-    If ``base`` has nodes, the procedures are tested on that cluster. ``froms`` lists the files that describe it. Raise
-    :class:`BadInput` if the file is not a runbook, has no matching procedure or has a line that cannot be parsed.
+    If ``base`` has nodes, the procedures are tested on that cluster. ``cluster_files`` lists the files that describe
+    it. Raise :class:`BadInput` if the file is not a runbook, has no matching procedure or has a line that cannot be
+    parsed.
     """
     saved = runbook.read_saved_plan(data, name)
     if saved is not None:
         plan, lines = saved
         members = (rebind.initial_member_count(plan),)
         subjects = [
-            Subject(name, plan.verb, "", name, lines[0] if lines else 1, data, "", members, base=base, froms=froms)
+            Subject(
+                name,
+                plan.verb,
+                "",
+                name,
+                lines[0] if lines else 1,
+                data,
+                "",
+                members,
+                base=base,
+                cluster_files=cluster_files,
+            )
         ]
     else:
         subjects = list(
-            _subjects_from_runbook(Subject(name, verb, file=name, data=data, sizes=sizes, base=base, froms=froms), node)
+            _subjects_from_runbook(
+                Subject(name, verb, file=name, data=data, member_counts=sizes, base=base, cluster_files=cluster_files),
+                node,
+            )
         )
     chosen = [subject for subject in subjects if verb in ("", "all", subject.verb)]
     if not chosen:
@@ -351,14 +386,18 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         label = f"{file.file}: {inferred.verb}" if len(written) > 1 else file.file
         subject = replace(file, label=label, verb=inferred.verb, line=inferred.line, _plan_cache={})
         if file.base.nodes:
-            subject.node = node or (inferred.node if inferred.named else "")
-        elif inferred.literal and (not file.sizes or inferred.verb == PlanVerb.REPLACE):
-            subject.base, subject.node, subject.sizes = inferred.spec, node or inferred.node, (inferred.spec.members,)
+            subject.node = node or (inferred.node if inferred.has_named_target else "")
+        elif inferred.is_cluster_specific and (not file.member_counts or inferred.verb == PlanVerb.REPLACE):
+            subject.base, subject.node, subject.member_counts = (
+                inferred.spec,
+                node or inferred.node,
+                (inferred.spec.members,),
+            )
         else:
             subject.base = with_installation_settings(inferred.spec, DEFAULT_SPEC)
-            subject.example = inferred if inferred.spec.nodes and not file.sizes else None
-        subject.own = bool(subject.node)
-        if subject.own and subject.node not in subject.base.node_names():
+            subject.example_cluster = inferred if inferred.spec.nodes and not file.member_counts else None
+        subject.is_cluster_specific = bool(subject.node)
+        if subject.is_cluster_specific and subject.node not in subject.base.node_names():
             seen = (
                 f"{file.file}:{inferred.line}: the procedure's target node {subject.node} was not found in the cluster"
             )
@@ -366,12 +405,12 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         view = subject.view(subject.default_cluster)
         procedure = subject.read(view, subject.node or node or default_target_node(inferred.verb, view))
         procedure.simulated_plan()  # Raises an error that names the line that cannot be parsed.
-        subject.ends = procedure.first_unsimulated_line
+        subject.first_untestable_line = procedure.first_unsimulated_line
         is_manual = any(
             command.why == UNKNOWN_HOST or re.search(r"\b(?:edit|vim?|nano)\b", command.text)
             for command in procedure.untried
         )
-        subject.typed = bool(procedure.untried) and not (
+        subject.runs_in_lab = bool(procedure.untried) and not (
             is_manual or procedure.unclear or inferred.verb == PlanVerb.RECOVER or written[1:]
         )
         yield subject

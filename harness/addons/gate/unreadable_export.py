@@ -18,7 +18,7 @@ def reject_unreadable_export(data: bytes, name: str) -> GateResult | None:
     text = source_file.decode(data, name)
     if (export := plan_export.read_export(text, None)) is not None:
         verb, unclear = export[0].verb, export[2]
-    elif mark := plan_export.PLAN.search(text):
+    elif mark := plan_export.PLAN_MARKER_PATTERN.search(text):
         line = text.count("\n", 0, mark.start()) + 1
         verb, unclear = "", [UnrecognizedLine(line, mark[0], "this comment exactly as ovnswap plan wrote it")]
     else:
@@ -29,12 +29,12 @@ def reject_unreadable_export(data: bytes, name: str) -> GateResult | None:
         subject=Subject(name, verb, file=name, line=1, data=data),
         digest="",
         findings=tuple(unrecognized_line_findings(name, unclear)),
-        shapes=(),
-        unfit=(),
+        variants=(),
+        skipped_variants=(),
         stages=(),
-        stories=(),
-        tolerated=(),
-        figures=compute_metrics(()),
+        failures=(),
+        tolerated_failures=(),
+        metrics=compute_metrics(()),
         seconds=0.0,
-        only_read=f"the effect of line {unclear[0].line} is not known",
+        not_run_reason=f"the effect of line {unclear[0].line} is not known",
     )

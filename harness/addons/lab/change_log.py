@@ -34,30 +34,30 @@ class ChangeLog:
         self.after_change: Callable[[RecordedRequest], None] = lambda _asked: None
         self._call_counts, self._change_count = Counter[str](), 0
 
-    def record_command(self, typed: Sequence[str], told: Sequence[str]) -> None:
-        """Record the command line ``typed``, and count how often it has run.
+    def record_command(self, arguments: Sequence[str], logged_arguments: Sequence[str]) -> None:
+        """Record the command line ``arguments``, and count how often it has run.
 
-        ``told`` is the script's call stack: all line numbers, followed by their file names. If it is empty, the
-        location of the previous command is used.
+        ``logged_arguments`` is the script's call stack: all line numbers, followed by their file names. If it is empty,
+        the location of the previous command is used.
         """
-        text = shlex.join(typed)
-        if NODE_SHELL_NAMESPACE in typed:  # The lab's ssh program sent this command.
+        text = shlex.join(arguments)
+        if NODE_SHELL_NAMESPACE in arguments:  # The lab's ssh program sent this command.
             node, *args = [
-                arg for arg in typed[typed.index(NODE_SHELL_NAMESPACE) + 1 :] if arg not in ("-i", "--")
+                arg for arg in arguments[arguments.index(NODE_SHELL_NAMESPACE) + 1 :] if arg not in ("-i", "--")
             ] or [""]
             text = " ".join(args if args[:1] == ["helm"] else ["ssh", node, *args[2 * (args[:2] == ["sh", "-c"]) :]])
-        lines = tuple(int(frame) for frame in told if frame.isdecimal())
-        self.call = (text, lines, tuple(told[len(lines) :])) if told else (text, *self.call[1:])
+        lines = tuple(int(frame) for frame in logged_arguments if frame.isdecimal())
+        self.call = (text, lines, tuple(logged_arguments[len(lines) :])) if logged_arguments else (text, *self.call[1:])
         self.calls[self.call] = None
         self.clock.repeat_count = self._call_counts[text]
         self._call_counts[text] += 1
 
-    def record_request(self, what: str, by: str) -> RecordedRequest:
+    def record_request(self, description: str, by: str) -> RecordedRequest:
         """Record a request. If it is a change, call ``before_change``, which may inject a fault."""
-        is_change = _READ_ONLY_EXEC.search(what) is None
+        is_change = _READ_ONLY_EXEC.search(description) is None
         self._change_count += is_change
         self.requests.append(
-            request := RecordedRequest(self.cluster.now(), what, by, self._change_count * is_change, *self.call)
+            request := RecordedRequest(self.cluster.now(), description, by, self._change_count * is_change, *self.call)
         )
         if is_change:
             self.before_change(request)

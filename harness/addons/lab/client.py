@@ -45,7 +45,7 @@ def find_running_lab(environment: Mapping[str, str]) -> Path:
     )
 
 
-def send_request(folder: Path, what: str, question: Mapping[str, Any]) -> Any:
+def send_request(folder: Path, what: str, payload: Mapping[str, Any]) -> Any:
     """Send a request to the ``/lab/<what>`` endpoint of the lab in ``folder`` and return the JSON response.
 
     Raise :class:`BadInput` with the server's message if the lab rejects the request.
@@ -59,7 +59,7 @@ def send_request(folder: Path, what: str, question: Mapping[str, Any]) -> Any:
             )
         context = ssl.create_default_context(cafile=str((folder / KUBECONFIG).with_suffix(".crt")))
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
-        request = urllib.request.Request(f"{url}/lab/{what}", json.dumps(question).encode(), headers, method="POST")
+        request = urllib.request.Request(f"{url}/lab/{what}", json.dumps(payload).encode(), headers, method="POST")
         opener = urllib.request.build_opener(
             urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
         )

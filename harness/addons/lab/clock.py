@@ -15,13 +15,13 @@ from typing import Any
 
 from harness.addons.lab.protocols import LabCluster
 
-STEP = 1.0
+FAST_FORWARD_STEP_SECONDS = 1.0
 """The size of the steps, in simulated seconds, in which the clock fast-forwards.
 
 Open API watches are notified of changes after each step.
 """
 
-TICK = 0.05
+TICK_SECONDS = 0.05
 """The wall-clock seconds between two updates of the simulated time."""
 
 MAX_LAG = 1.0
@@ -37,7 +37,7 @@ After twice this many identical calls, each call consumes more simulated time. A
 reaches the script's time limit after a practical number of iterations.
 """
 
-DAY = 86400.0
+SECONDS_PER_DAY = 86400.0
 """Seconds per day. A run starts at midnight UTC, so its timestamps have today's date and are reproducible all day."""
 
 
@@ -60,7 +60,7 @@ class LabClock:
         """The number of earlier calls of the current command."""
         self.step = math.inf
         """The maximum number of simulated seconds between two runs of the callbacks."""
-        self.tick = TICK
+        self.tick = TICK_SECONDS
         self._cluster = cluster
         self._wall = wall
         self._anchors = [(cluster.kube.now(), wall())]
@@ -90,7 +90,7 @@ class LabClock:
     async def wait_until(self, is_over: Callable[[], bool]) -> None:
         """Wait until ``is_over`` returns true, checking once per simulated second."""
         while not is_over():
-            await self.sleep(STEP)
+            await self.sleep(FAST_FORWARD_STEP_SECONDS)
 
     async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
         """Return whether ``is_over`` becomes true within ``seconds`` of simulated time."""
@@ -103,9 +103,9 @@ class LabClock:
             timeout.cancel()
             condition.cancel()
 
-    async def run_query(self, question: Callable[[], Any]) -> Any:
-        """Call ``question``, a function that queries servers, and return its result."""
-        return question()
+    async def run_query(self, query: Callable[[], Any]) -> Any:
+        """Call ``query``, a function that queries servers, and return its result."""
+        return query()
 
     async def run_forever(self) -> None:
         """Advance simulated time until the task is cancelled."""
@@ -116,7 +116,7 @@ class LabClock:
     def skip(self, seconds: float) -> None:
         """Advance simulated time by ``seconds`` immediately, for a caller that is only waiting for time to pass."""
         self.advance()
-        self._run(seconds, STEP)
+        self._run(seconds, FAST_FORWARD_STEP_SECONDS)
         self._anchors.append((self._cluster.kube.now(), self._wall()))
 
     def _run(self, seconds: float, max_step: float) -> None:
@@ -169,7 +169,7 @@ class ScriptClock(LabClock):
     """
 
     def __init__(self, cluster: LabCluster) -> None:
-        start, today = cluster.kube.now(), time.time() // DAY * DAY
+        start, today = cluster.kube.now(), time.time() // SECONDS_PER_DAY * SECONDS_PER_DAY
         super().__init__(cluster, 1.0, lambda: today + cluster.kube.now() - start)
         self.until, self.max_wait, self.frozen = math.inf, math.inf, False
         self.stopped: Callable[[], bool] = lambda: False
@@ -184,8 +184,8 @@ class ScriptClock(LabClock):
         self._advance_by(min(seconds, self.max_wait))
 
     async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
-        for _ in range(0 if self.frozen else math.ceil(min(seconds, self.max_wait) / STEP)):
-            self._advance_by(STEP)
+        for _ in range(0 if self.frozen else math.ceil(min(seconds, self.max_wait) / FAST_FORWARD_STEP_SECONDS)):
+            self._advance_by(FAST_FORWARD_STEP_SECONDS)
             if is_over():
                 return True
         return False

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
-from fake_kube.patches import MERGE, STRATEGIC
+from fake_kube.patches import MERGE_PATCH_TYPE, STRATEGIC_MERGE_PATCH_TYPE
 from fake_kube.resources import Resource
 from fake_kube.store import key_of
 from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
@@ -35,7 +35,7 @@ _VALUE_OPTIONS = (
     *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets"),
 )
 _FLAG_OPTIONS = ("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data")
-PATCHES = {"json": JSON_PATCH, "merge": MERGE, "strategic": STRATEGIC}
+PATCH_CONTENT_TYPES = {"json": JSON_PATCH, "merge": MERGE_PATCH_TYPE, "strategic": STRATEGIC_MERGE_PATCH_TYPE}
 _LABEL_VALUE_PATTERN = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _DURATION_PATTERN = re.compile(r"(\d+)(s|m|h)")
 _WAIT_CONDITION_PATTERN = re.compile(r"delete|condition=(?P<name>\w+)(=(?P<value>\w+))?")
@@ -52,12 +52,12 @@ class NeedsRealKubectl(Exception):
 class KubectlArguments:
     """A parsed kubectl command line.
 
-    ``names`` holds the positional arguments, and ``behind`` holds the arguments after ``--``.
+    ``names`` holds the positional arguments, and ``trailing_arguments`` holds the arguments after ``--``.
     """
 
     names: Sequence[str]
     options: Mapping[str, str]
-    behind: Sequence[str] = ()
+    trailing_arguments: Sequence[str] = ()
 
     @property
     def namespace(self) -> str:
@@ -77,11 +77,11 @@ class KubectlArguments:
             raise NeedsRealKubectl
 
 
-def parse_arguments(typed: Sequence[str]) -> KubectlArguments:
+def parse_arguments(arguments: Sequence[str]) -> KubectlArguments:
     """Parse kubectl arguments. Raise :class:`NeedsRealKubectl` for an unsupported or repeated option."""
     names: list[str] = []
     options: dict[str, str] = {}
-    remaining = iter(parse_kubectl_arguments(typed))
+    remaining = iter(parse_kubectl_arguments(arguments))
     for part in remaining:
         if part == "--":
             return KubectlArguments(names, options, [str(word) for word in remaining])
@@ -156,11 +156,11 @@ class InProcessKubectl:
             "wait": self._wait,
         }
 
-    async def run(self, typed: Sequence[str]) -> KubectlResult:
+    async def run(self, arguments: Sequence[str]) -> KubectlResult:
         """Run a kubectl command. If this raises :class:`NeedsRealKubectl`, nothing was changed."""
-        args = parse_arguments(typed)
+        args = parse_arguments(arguments)
         verb = self._verbs.get(args.names[0]) if args.names else None
-        if verb is None or (args.behind and args.names[0] != "exec"):
+        if verb is None or (args.trailing_arguments and args.names[0] != "exec"):
             raise NeedsRealKubectl
         return await verb(args)
 
@@ -195,7 +195,9 @@ class InProcessKubectl:
                 where = f" in {namespace} namespace." if namespace else ""
                 return KubectlResult(0, err=f"No resources found{where}\n".encode())
             has_headers, has_namespaces = "no-headers" not in args.options, everywhere and resource.namespaced
-            return _success_result(format_table(table, wide=output == "wide", heads=has_headers, spaces=has_namespaces))
+            return _success_result(
+                format_table(table, wide=output == "wide", with_headers=has_headers, with_namespaces=has_namespaces)
+            )
         items = [self._get_object(target)] if name else self._list_objects(target, selectors)
         if output == "name":
             return _success_result("".join(f"{full_name(resource, item['metadata']['name'])}\n" for item in items))
@@ -233,7 +235,10 @@ class InProcessKubectl:
 
     def _list_objects(self, target: RequestTarget, selectors: Mapping[str, str]) -> list[Object]:
         return [
-            *filter(_response_options(selectors).chosen, self._objects.list_objects(target.resource, target.namespace))
+            *filter(
+                _response_options(selectors).matches_selectors,
+                self._objects.list_objects(target.resource, target.namespace),
+            )
         ]
 
     # -- commands in containers ---------------------------------------------------------------------------------------
@@ -241,7 +246,7 @@ class InProcessKubectl:
     async def _exec(self, args: KubectlArguments) -> KubectlResult:
         args.allow_only("container")
         name = args.names[1].removeprefix("pod/") if len(args.names) == 2 else ""
-        if not name or "/" in name or not args.behind:
+        if not name or "/" in name or not args.trailing_arguments:
             raise NeedsRealKubectl
         self._start_request(resources.PODS, 2)
         try:
@@ -253,22 +258,25 @@ class InProcessKubectl:
         except (NotRunning, Refusal) as problem:
             self._fall_back_if()
             return KubectlResult(1, err=f"{problem}\n".encode())
-        if args.behind[0].rpartition("/")[2] not in shell.programs:
+        if args.trailing_arguments[0].rpartition("/")[2] not in shell.programs:
             raise NeedsRealKubectl
         out, err = bytearray(), bytearray()
-        code = await self.run_in(name, shell, [*args.behind], Streams(out.extend, err.extend, read_nothing)) or 0
+        code = (
+            await self.run_in(name, shell, [*args.trailing_arguments], Streams(out.extend, err.extend, read_nothing))
+            or 0
+        )
         if code:
             err += f"command terminated with exit code {code}\n".encode()
         return KubectlResult(code, bytes(out), bytes(err))
 
-    async def run_in(self, name: str, shell: Shell, words: list[str], streams: Streams) -> int | None:
+    async def run_in(self, name: str, shell: Shell, argv: list[str], streams: Streams) -> int | None:
         """Log a command and run it in the ``shell`` of the pod or node ``name``.
 
         Return the exit code, or None if the program is not found.
         """
-        request = self._change_log.record_request(f"exec in {name}: {' '.join(words)}", "kubectl exec")
+        request = self._change_log.record_request(f"exec in {name}: {' '.join(argv)}", "kubectl exec")
         try:
-            return await self._containers.run(shell, words, streams)
+            return await self._containers.run(shell, argv, streams)
         finally:  # Also run the hook if the client has disconnected.
             if request.number:
                 self._change_log.after_change(request)
@@ -348,7 +356,7 @@ class InProcessKubectl:
         removes = [value is None for value in patch.values()]
         self._fall_back_if(verb == "label" and any(removes) and (not all(removes) or args.options))
         done = "annotated" if verb != "label" else "unlabeled" if any(removes) else "labeled"
-        return self._send_patch(target, verb, {"metadata": {field: patch}}, MERGE, done)
+        return self._send_patch(target, verb, {"metadata": {field: patch}}, MERGE_PATCH_TYPE, done)
 
     async def _cordon(self, args: KubectlArguments) -> KubectlResult:
         args.allow_only()
@@ -360,7 +368,7 @@ class InProcessKubectl:
             self._fall_back_if()
             return _success_result(f"node/{target.name} already {verb}ed\n")
         patch = {"spec": {"unschedulable": True if verb == "cordon" else None}}
-        return self._send_patch(target, verb, patch, STRATEGIC, f"{verb}ed")
+        return self._send_patch(target, verb, patch, STRATEGIC_MERGE_PATCH_TYPE, f"{verb}ed")
 
     async def _drain(self, args: KubectlArguments) -> KubectlResult:
         """Cordon a node and delete its pods, except for DaemonSet pods (kubectl, pkg/drain)."""
@@ -383,7 +391,7 @@ class InProcessKubectl:
         replicas = args.options.get("replicas", "")
         if target.resource is not resources.DEPLOYMENTS or extra or not replicas.isdecimal():
             raise NeedsRealKubectl
-        return self._send_patch(target, "scale", {"spec": {"replicas": int(replicas)}}, MERGE, "scaled")
+        return self._send_patch(target, "scale", {"spec": {"replicas": int(replicas)}}, MERGE_PATCH_TYPE, "scaled")
 
     async def _set_env(self, args: KubectlArguments) -> KubectlResult:
         """Run ``set env`` to change existing environment variables."""
@@ -403,11 +411,11 @@ class InProcessKubectl:
             return _success_result("")
         env = [{"name": name, "value": value} for name, value in new.items()]
         patch = {"spec": {"template": {"spec": {"containers": [{"name": container["name"], "env": env}]}}}}
-        return self._send_patch(target, "set env", patch, STRATEGIC, "env updated")
+        return self._send_patch(target, "set env", patch, STRATEGIC_MERGE_PATCH_TYPE, "env updated")
 
     async def _patch(self, args: KubectlArguments) -> KubectlResult:
         args.allow_only("patch", "type")
-        kind = PATCHES.get(args.options.get("type", "strategic"))
+        kind = PATCH_CONTENT_TYPES.get(args.options.get("type", "strategic"))
         try:
             patch = json.loads(args.options.get("patch", ""))
         except ValueError:
@@ -526,7 +534,9 @@ class InProcessKubectl:
                 if verb == "restart"
                 else {"paused": verb == "pause"}
             )
-            return self._send_patch(target, "rollout", {"spec": spec}, STRATEGIC, f"{verb.removesuffix('e')}ed")
+            return self._send_patch(
+                target, "rollout", {"spec": spec}, STRATEGIC_MERGE_PATCH_TYPE, f"{verb.removesuffix('e')}ed"
+            )
         lines, problem = list[str](), ""
 
         def is_finished(item: Object | None) -> bool:
@@ -594,19 +604,19 @@ WIDTH, GAP = 6, 3
 """The minimum width of a column, and the padding after its longest cell."""
 
 
-def format_table(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
-    """Format an API Table as aligned columns. ``spaces`` adds a namespace column."""
+def format_table(table: Object, *, wide: bool, with_headers: bool, with_namespaces: bool) -> str:
+    """Format an API Table as aligned columns. ``with_namespaces`` adds a namespace column."""
     columns = [
         number for number, definition in enumerate(table["columnDefinitions"]) if wide or not definition["priority"]
     ]
     rows = [[str(row["cells"][number]) for number in columns] for row in table["rows"]]
     if not all(cell.isprintable() for row in rows for cell in row):
         raise NeedsRealKubectl
-    if heads:
+    if with_headers:
         rows.insert(0, [table["columnDefinitions"][number]["name"].upper() for number in columns])
-    if spaces:
+    if with_namespaces:
         names = [row["object"]["metadata"].get("namespace", "") for row in table["rows"]]
-        rows = [[name, *row] for name, row in zip((["NAMESPACE"] if heads else []) + names, rows, strict=True)]
+        rows = [[name, *row] for name, row in zip((["NAMESPACE"] if with_headers else []) + names, rows, strict=True)]
     widths = [max(WIDTH, GAP + max(map(len, column))) for column in zip(*rows, strict=True)]
     padded = ([*map(str.ljust, row[:-1], widths), row[-1]] for row in rows)
     return "".join(f"{''.join(row)}\n" for row in padded)
@@ -617,19 +627,19 @@ def full_name(resource: Resource, name: str) -> str:
     return f"{resource.kind.lower()}{'.' * bool(resource.group)}{resource.group}/{name}"
 
 
-def format_objects(form: str, items: Sequence[Object], *, single: bool) -> str:
+def format_objects(output_format: str, items: Sequence[Object], *, single: bool) -> str:
     """Format objects as JSON or with a JSONPath template. Raise :class:`NeedsRealKubectl` for other output formats."""
     plain = [
         {**item, "metadata": {k: v for k, v in item["metadata"].items() if k != "managedFields"}} for item in items
     ]
     item_list = {"apiVersion": "v1", "items": plain, "kind": "List", "metadata": {"resourceVersion": ""}}
     data = plain[0] if single else item_list
-    if form == "json":
+    if output_format == "json":
         text = json.dumps(data, indent=4, sort_keys=True, ensure_ascii=False)
         return "".join(f"\\u{ord(char):04x}" if char in "<>&\u2028\u2029" else char for char in text) + "\n"
-    if form.startswith("jsonpath={"):
+    if output_format.startswith("jsonpath={"):
         try:
-            return jsonpath.find(form.removeprefix("jsonpath="), data)
+            return jsonpath.find(output_format.removeprefix("jsonpath="), data)
         except (LookupError, TypeError, ValueError, AttributeError):
             raise NeedsRealKubectl from None
     raise NeedsRealKubectl

@@ -90,7 +90,7 @@ def keeps_quorum(event: MachineEvent, members: int) -> bool:
 class Infrastructure:
     """A runner for infrastructure events on ``cluster``.
 
-    ``log`` records each step with its time. The calling rules of :class:`harness.addons.lab.practice.Practice`
+    ``log`` records each step with its time. The calling rules of :class:`harness.addons.lab.practice.PracticeSession`
     also apply to this class.
     """
 
@@ -100,20 +100,20 @@ class Infrastructure:
         self._cluster = cluster
         self._nodes = cast(NodeCommands, cluster)
 
-    def handle_request(self, asked: Mapping[str, Any]) -> dict[str, Any]:
+    def handle_request(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Handle an ``ovnswap lab event`` request.
 
         If the request has a ``name``, start that event from the TOML in ``text``. Return the log entries from index
         ``since``.
         """
-        if name := str(asked.get("name") or ""):
-            events = parse_events(str(asked["text"]), str(asked["source"]))
+        if name := str(request.get("name") or ""):
+            events = parse_events(str(request["text"]), str(request["source"]))
             if name not in events:
                 raise BadInput(f"unknown event {name!r}", todo=f"choose from: {', '.join(events)}")
             if not self.is_finished:
                 raise BadInput("another event is still running", todo="wait for it with: ovnswap lab event --wait")
             self.start_event(events[name])
-        entries = self.log[int(asked.get("since", 0)) :]
+        entries = self.log[int(request.get("since", 0)) :]
         return {"over": self.is_finished, "lines": [f"{at:6.0f} s: {description}" for at, description in entries]}
 
     def start_event(self, event: MachineEvent) -> None:
@@ -195,7 +195,9 @@ class Infrastructure:
                 before = lab.kube.store.get("Node", "", node)["spec"].get("taints") or ()
                 taints = [taint for taint in before if taint["key"] != key]
                 taints += [{"key": key, "effect": effect, **({"value": value} if value else {})}] if effect else []
-                lab.kube.store.patch("Node", "", node, {"spec": {"taints": taints or None}}, how=patches.MERGE)
+                lab.kube.store.patch(
+                    "Node", "", node, {"spec": {"taints": taints or None}}, how=patches.MERGE_PATCH_TYPE
+                )
             case "label":
                 lab.label_node(node, CONTROL_PLANE, "")
                 lab.label_node(node, *lab.spec.label)

@@ -25,7 +25,7 @@ from harness.procedures.plan import Plan
 from harness.report.status import IncompleteChange, build_status_report
 from harness.report.text import status_lines
 from harness.report.wording import format_margins
-from harness.runner.end_check import EndCheckResult, check_end_state, settle
+from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
@@ -61,15 +61,15 @@ NO_PLAN = Plan("practice", "practice", None, None, ())
 
 @dataclass(frozen=True, slots=True)
 class PracticeResult:
-    """The result of a session. ``lowest`` is the lowest observed failure tolerance of each database."""
+    """The result of a session. ``lowest_tolerance`` is the lowest observed failure tolerance of each database."""
 
     end: EndCheckResult
     history: History
     recording: Recording
-    lowest: Mapping[str, int]
+    lowest_tolerance: Mapping[str, int]
 
 
-class Practice:
+class PracticeSession:
     """A session that records and checks ``cluster`` while an operator works on it and a test client writes.
 
     Call its methods only between two requests (:meth:`harness.addons.lab.server.app.ApiServer.call_between_requests`)
@@ -128,13 +128,13 @@ class Practice:
         self.game_day_fault = Fault(kind, (node,))
         self._cluster.arm(FaultPlan((TimedFault(float(after), self.game_day_fault),)))
 
-    def inject_fault(self, asked: Any) -> Any:
+    def inject_fault(self, request: Any) -> Any:
         """Handle an ``ovnswap lab fault`` request. Raise :class:`BadInput` for an unknown fault or node."""
         kinds = {kind.value: kind for kind in FaultKind}
-        kind = kinds.get(str(asked.get("fault")))
+        kind = kinds.get(str(request.get("fault")))
         if kind is None:
-            raise BadInput(f"unknown fault {asked.get('fault')!r}", todo=f"choose from: {', '.join(sorted(kinds))}")
-        nodes = tuple(map(str, asked.get("nodes") or ()))
+            raise BadInput(f"unknown fault {request.get('fault')!r}", todo=f"choose from: {', '.join(sorted(kinds))}")
+        nodes = tuple(map(str, request.get("nodes") or ()))
         if not nodes and kind is not FaultKind.HEAL:
             raise BadInput(
                 f"the fault {kind.value} requires a node",
@@ -180,7 +180,7 @@ class Practice:
         with self._lock:
             with suppress(WaitTimeout):
                 self._cluster.wait(are_rollouts_done, ROLLOUT_TIMEOUT, "rollouts to finish")
-            settle(self._monitored)
+            wait_until_settled(self._monitored)
             history = self._client.stop()
             # Health problems are already reported, so do not report them again as leftovers of the run.
             is_final = finished and not health.all_problems(self._cluster.view())
@@ -201,7 +201,11 @@ class Practice:
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
             # Every server in a lab is reachable, so no response means that no server was running.
-            lines = {db.value: [sample.servers for sample in line] for db, line in recording.margins.items() if line}
+            lines = {
+                db.value: [sample.tolerated_failures for sample in line]
+                for db, line in recording.margins.items()
+                if line
+            }
             lowest = {name: min(-1 if servers is None else servers for servers in line) for name, line in lines.items()}
             return PracticeResult(end, history, recording, lowest)
 

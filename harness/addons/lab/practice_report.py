@@ -49,62 +49,65 @@ def abbreviate(text: str) -> str:
     return text if len(text) <= MAX_COMMAND_LENGTH else f"{text[: MAX_COMMAND_LENGTH - 4]} ..."
 
 
-def timed_command(at: float, words: Sequence[str]) -> TimedCommand:
-    return TimedCommand(at, shlex.join(words))
+def timed_command(at: float, argv: Sequence[str]) -> TimedCommand:
+    return TimedCommand(at, shlex.join(argv))
 
 
-def client_changes(asked: Sequence[RecordedRequest]) -> list[TimedCommand]:
+def client_changes(requests: Sequence[RecordedRequest]) -> list[TimedCommand]:
     """Return the changes requested by controllers and other clients, excluding kubectl."""
     return [
-        TimedCommand(request.at, f"{request.what} by {request.by}")
-        for request in asked
-        if request.number and not request.by.startswith("kubectl")
+        TimedCommand(request.at, f"{request.what} by {request.client_name}")
+        for request in requests
+        if request.number and not request.client_name.startswith("kubectl")
     ]
 
 
 def summary_lines(
-    judged: PracticeResult, typed: Sequence[TimedCommand], asked: Sequence[TimedCommand] = ()
+    result: PracticeResult, commands: Sequence[TimedCommand], requests: Sequence[TimedCommand] = ()
 ) -> list[str]:
-    """Return the summary to print at the end of a session. ``asked`` is the result of :func:`client_changes`."""
-    seconds = judged.history.stopped - judged.history.started
-    causes = [(command, "command") for command in typed if not command.is_read_only]
-    changes = f", {len(asked)} change{'s' * (len(asked) > 1)} by other clients" if asked else ""
-    count = f"{len(typed)} command{'s' * (len(typed) != 1)} run, {len(causes)} of which may have changed the cluster"
-    output = [f"{judged.recording.verdict}: {count}{changes}; {seconds:.0f} cluster seconds"]
-    causes += [(command, "request") for command in asked]
+    """Return the summary to print at the end of a session. ``requests`` is the result of :func:`client_changes`."""
+    seconds = result.history.stopped - result.history.started
+    causes = [(command, "command") for command in commands if not command.is_read_only]
+    changes = f", {len(requests)} change{'s' * (len(requests) > 1)} by other clients" if requests else ""
+    count = (
+        f"{len(commands)} command{'s' * (len(commands) != 1)} run, {len(causes)} of which may have changed the cluster"
+    )
+    output = [f"{result.recording.verdict}: {count}{changes}; {seconds:.0f} cluster seconds"]
+    causes += [(command, "request") for command in requests]
     for database in DATABASES:  # Report each write stall with the last change that preceded it.
-        for started, ended in judged.history.stalls(database, STALL_THRESHOLD):
+        for started, ended in result.history.stalls(database, STALL_THRESHOLD):
             last = max((cause for cause in causes if cause[0].at <= started + 1), default=None)
             cause = f"; preceding {last[1]}: {abbreviate(last[0].text)}" if last is not None else ""
             output.append(
                 f"STALL:   {database} accepted no writes for {ended - started:.0f} s, "
                 f"starting at {format_time(started)}{cause}"
             )
-    output += client_lines(judged.history, judged.end)
-    worst = ", ".join(f"{name} {format_margin(value)}" for name, value in judged.lowest.items())
+    output += client_lines(result.history, result.end)
+    worst = ", ".join(f"{name} {format_margin(value)}" for name, value in result.lowest_tolerance.items())
     output += [f"worst:   lowest observed failure tolerance: {worst}"]
-    return output + end_lines(judged.end)
+    return output + end_lines(result.end)
 
 
-def build_report(judged: PracticeResult, typed: Sequence[TimedCommand], where: str, command: str) -> Page:
+def build_report(result: PracticeResult, commands: Sequence[TimedCommand], lab_description: str, command: str) -> Page:
     """Build the HTML report. ``command`` is the command that started the lab."""
-    changes = [entry for entry in typed if not entry.is_read_only]
-    ends = [*(entry.at for entry in changes[1:]), judged.recording.ended]
+    changes = [entry for entry in commands if not entry.is_read_only]
+    ends = [*(entry.at for entry in changes[1:]), result.recording.ended]
     steps = tuple(
         RecordedStep(number, abbreviate(entry.text), (clean(entry.text),), entry.at, max(entry.at, ended), "done")
         for number, (entry, ended) in enumerate(zip(changes, ends, strict=False), start=1)
     )
-    recording = replace(judged.recording, attempts=(RecordedAttempt(steps, len(steps), ""),))
-    first, *rest = summary_lines(judged, typed)
+    recording = replace(result.recording, attempts=(RecordedAttempt(steps, len(steps), ""),))
+    first, *rest = summary_lines(result, commands)
     rows = tuple(
-        (format_time(entry.at), abbreviate(entry.text) if entry.is_read_only else clean(entry.text)) for entry in typed
+        (format_time(entry.at), abbreviate(entry.text) if entry.is_read_only else clean(entry.text))
+        for entry in commands
     )
     return Page(
         title="Lab practice session",
         verdict=recording.verdict,
         summary=first.partition(": ")[2],
-        facts=(("where", where),),
+        facts=(("where", lab_description),),
         replay=(command,),
         tables=(summary_table(rest), Table("Commands", ("at", "command"), rows)),
-        runs=(ReportRun("practice", (DisplayedRecording(recording, where),)),),
+        runs=(ReportRun("practice", (DisplayedRecording(recording, lab_description),)),),
     )

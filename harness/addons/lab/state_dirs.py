@@ -13,9 +13,9 @@ HOST = "127.0.0.1"
 KUBECONFIG, COMMAND_LOG, INFO_FILE = "kubeconfig", "typed", "lab.json"
 """Files in a state directory: the kubeconfig, the command log, and a marker that the lab is ready."""
 
-PLUGIN = "kubectl-ko"
+KUBECTL_PLUGIN = "kubectl-ko"
 """Kube-OVN's kubectl plugin. The lab provides a minimal version if it is not installed."""
-MODULE = "programs.py"
+PROGRAMS_MODULE = "programs.py"
 
 
 def labs_directory() -> Path:
@@ -23,24 +23,26 @@ def labs_directory() -> Path:
     return platformdirs.user_state_path("ovnswap") / "labs"
 
 
-def python() -> str:
+def base_python_path() -> str:
     """Return the path of the base Python interpreter, outside any virtual environment."""
     return str(Path(sys.base_prefix, "bin", "python3"))
 
 
 def read_bundled_file(name: str) -> str:
     """Return the contents of a bundled file that the lab installs in its state directory."""
-    package, folder = ("addons.lab", "programs") if name in ("helm", PLUGIN) else ("addons.lab.sandbox", "inside")
+    package, folder = (
+        ("addons.lab", "programs") if name in ("helm", KUBECTL_PLUGIN) else ("addons.lab.sandbox", "inside")
+    )
     return resources.files(f"harness.{package}").joinpath(folder, name).read_text(encoding="utf-8")
 
 
-def launcher(function: str, place: str) -> str:
-    """Return a script that imports :data:`MODULE` from the directory ``place`` and calls ``function``."""
-    start = f"#!{python()} -IS\nimport sys\nsys.path.insert(0, {place!r})\nimport programs\n"
+def build_launcher_script(function: str, directory: str) -> str:
+    """Return a script that imports :data:`PROGRAMS_MODULE` from the directory ``directory`` and calls ``function``."""
+    start = f"#!{base_python_path()} -IS\nimport sys\nsys.path.insert(0, {directory!r})\nimport programs\n"
     return f"{start}programs.{function}()\n"
 
 
-def install(programs: Mapping[str, str], folder: Path) -> None:
+def install_programs(programs: Mapping[str, str], folder: Path) -> None:
     """Write each program to ``folder`` as an executable file."""
     for name, text in programs.items():
         (folder / name).write_text(text, encoding="utf-8")

@@ -15,16 +15,16 @@ from harness.addons.lab.state_dirs import (
     COMMAND_LOG,
     INFO_FILE,
     KUBECONFIG,
-    MODULE,
-    PLUGIN,
-    install,
+    KUBECTL_PLUGIN,
+    PROGRAMS_MODULE,
+    build_launcher_script,
+    install_programs,
     labs_directory,
-    launcher,
     read_bundled_file,
 )
 from harness.errors import BadInput
 
-WRAPPED = ("kubectl", "ssh", "sleep")
+WRAPPED_PROGRAMS = ("kubectl", "ssh", "sleep")
 
 
 class LoggedCommand(NamedTuple):
@@ -45,11 +45,15 @@ def state_directory(server: ApiServer) -> Iterator[Path]:
         (path / INFO_FILE).write_text(json.dumps({"url": server.url, "pid": os.getpid()}), encoding="utf-8")
         (path / COMMAND_LOG).touch()
         (path / "bin").mkdir()
-        (path / MODULE).write_text(read_bundled_file(MODULE), encoding="utf-8")
-        programs = {name: launcher(name, str(path)) for name in WRAPPED if name == "ssh" or shutil.which(name)}
-        if shutil.which(PLUGIN) is None:
-            programs[PLUGIN] = read_bundled_file(PLUGIN)
-        install(programs, path / "bin")
+        (path / PROGRAMS_MODULE).write_text(read_bundled_file(PROGRAMS_MODULE), encoding="utf-8")
+        programs = {
+            name: build_launcher_script(name, str(path))
+            for name in WRAPPED_PROGRAMS
+            if name == "ssh" or shutil.which(name)
+        }
+        if shutil.which(KUBECTL_PLUGIN) is None:
+            programs[KUBECTL_PLUGIN] = read_bundled_file(KUBECTL_PLUGIN)
+        install_programs(programs, path / "bin")
     except OSError as error:
         shutil.rmtree(path, ignore_errors=True)
         raise BadInput(
@@ -61,17 +65,17 @@ def state_directory(server: ApiServer) -> Iterator[Path]:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def environment(path: Path, speed: float, given: Mapping[str, str]) -> dict[str, str]:
-    """Return a copy of the environment ``given`` in which kubectl, ssh and sleep use the lab."""
-    variables = dict(given)
+def build_environment(path: Path, speed: float, base_environment: Mapping[str, str]) -> dict[str, str]:
+    """Return a copy of the environment ``base_environment`` in which kubectl, ssh and sleep use the lab."""
+    variables = dict(base_environment)
     variables |= {
         "KUBECONFIG": str(path / KUBECONFIG),
         "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",  # kubectl before 1.31 needs this to use WebSockets.
-        "NO_PROXY": ",".join(filter(None, (given.get("NO_PROXY"), "127.0.0.1"))),
+        "NO_PROXY": ",".join(filter(None, (base_environment.get("NO_PROXY"), "127.0.0.1"))),
         "OVNSWAP_LAB": str(path),
         "OVNSWAP_LAB_KUBECTL": shutil.which("kubectl") or "kubectl",
         "OVNSWAP_LAB_SPEED": f"{speed:g}",
-        "PATH": f"{path / 'bin'}:{given.get('PATH', os.defpath)}",
+        "PATH": f"{path / 'bin'}:{base_environment.get('PATH', os.defpath)}",
     }
     variables.pop("OVNSWAP_LAB_INSIDE", None)
     return variables

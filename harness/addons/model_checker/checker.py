@@ -25,30 +25,31 @@ DEFAULT_BOUNDS = Bounds()
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """The result of a search that found no violation of ``judged`` within ``bounds``. It is a proof if ``left`` is 0.
+    """The result of a search that found no violation of ``checked_properties`` within ``bounds``. It is a proof if
+    ``unexplored_states`` is 0.
 
     Attributes:
         states: The number of states found. States that differ only in server names count once.
         transitions: The number of transitions followed.
         depth: The number of actions needed to reach the most distant state.
-        left: The number of states found but not explored because of the state limit.
+        unexplored_states: The number of states found but not explored because of the state limit.
         digest: A hash of the states. Unlike ``cpu_seconds``, it is the same in every process.
     """
 
     rules: Rules
     bounds: Bounds
-    judged: tuple[Property, ...]
+    checked_properties: tuple[Property, ...]
     states: int
     transitions: int
     depth: int
-    left: int
+    unexplored_states: int
     digest: str
     cpu_seconds: float = field(compare=False)
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether the search explored every state, which makes the result a proof."""
-        return self.left == 0
+        return self.unexplored_states == 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,7 @@ def explore(
     Return the shortest violation, or a certificate if none is found. Raise ValueError for invalid bounds or rules.
     """
     started, model = time.process_time(), MembershipModel(rules, bounds, judged)
-    explorer = Explorer(model.canonical(model.initial_state()))
+    explorer = Explorer(model.canonical_state(model.initial_state()))
     transitions = depth = unexplored = 0
     for number, (state, depth) in enumerate(explorer):
         if limit is not None and len(explorer.known) >= limit:
@@ -88,7 +89,7 @@ def explore(
                 actions = describe_steps(model, _rebuild_steps(model, explorer.path_to(state), step.broken))
                 spent = time.process_time() - started
                 return Violation(rules, bounds, judged, step.broken, actions, len(explorer.known), spent)
-            explorer.add(model.canonical(step.state), depth + 1, state)
+            explorer.add(model.canonical_state(step.state), depth + 1, state)
     digest = blake2b(digest_size=16)
     for state in explorer.known:
         digest.update(array("l", state).tobytes())
@@ -100,7 +101,9 @@ def _rebuild_steps(model: MembershipModel, path: list[State], violated_property:
     """Convert a path of canonical states to steps with consistent server names, then add the violating step."""
     state, steps = model.initial_state(), []
     for target in path[1:]:
-        steps.append(next(step for step in model.transitions_from(state) if model.canonical(step.state) == target))
+        steps.append(
+            next(step for step in model.transitions_from(state) if model.canonical_state(step.state) == target)
+        )
         state = steps[-1].state
     return [*steps, next(step for step in model.transitions_from(state) if step.broken == violated_property)]
 

@@ -131,7 +131,7 @@ def _to_action(model: MembershipModel, state: State, step: ModelTransition) -> C
         servers, length = (move.other,), move.number - 1
     elif move.kind is MoveKind.COMMIT:
         members, length = move.members, move.number - 1
-        counted = servers_in_mask(members | model.joiners(state[FIRST_LOG + move.server]))
+        counted = servers_in_mask(members | model.joinable_servers_mask(state[FIRST_LOG + move.server]))
         servers = tuple(s for s in counted if logs.common_prefix_length(state[FIRST_LOG + s], log) >= move.number)
     return CounterexampleAction(move.kind, move.server, term, servers_in_mask(members), servers, length)
 

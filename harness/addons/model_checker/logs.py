@@ -75,7 +75,7 @@ class LogStore:
         return self._entry[log]
 
 
-class Renaming:
+class ServerRenaming:
     """A permutation of server names. ``order[i]`` is the server whose new name is ``i``."""
 
     def __init__(self, logs: LogStore, order: tuple[int, ...]) -> None:
@@ -100,6 +100,6 @@ class Renaming:
         return renamed
 
 
-def all_renamings(logs: LogStore) -> dict[tuple[int, ...], Renaming]:
+def all_renamings(logs: LogStore) -> dict[tuple[int, ...], ServerRenaming]:
     """Return every permutation of the servers, keyed by its ``order``."""
-    return {order: Renaming(logs, order) for order in permutations(range(logs.servers))}
+    return {order: ServerRenaming(logs, order) for order in permutations(range(logs.servers))}

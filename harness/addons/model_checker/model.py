@@ -303,7 +303,7 @@ class MembershipModel:
     def _add_replications(self, state: State, leader: int, members: int, transitions: list[ModelTransition]) -> None:
         """Add the transitions that replicate a prefix of the leader's log, replacing any conflicting entries."""
         logs, log = self.logs, state[FIRST_LOG + leader]
-        path, reach = logs.path[log], members | logs.configurations[log][-1] | self.joiners(log)
+        path, reach = logs.path[log], members | logs.configurations[log][-1] | self.joinable_servers_mask(log)
         for server in self.servers:
             if server == leader or not (reach & ~state[DOWN]) >> server & 1:
                 continue
@@ -320,7 +320,7 @@ class MembershipModel:
         """Add the transition that commits the highest entry which the leader counts on a majority of servers."""
         logs, log = self.logs, state[FIRST_LOG + leader]
         path, terms, committed = logs.path[log], logs.terms[log], state[COMMITTED]
-        counted = members | self.joiners(log)
+        counted = members | self.joinable_servers_mask(log)
         replicated = [logs.common_prefix_length(state[FIRST_LOG + s], log) for s in self.servers if counted >> s & 1]
         length = sorted(replicated, reverse=True)[majority(members) - 1]
         if length <= committed_length or (self.rules.own_term_commit and terms[length - 1] != terms[-1]):
@@ -332,7 +332,7 @@ class MembershipModel:
         else:
             transitions.append(ModelTransition(move, (path[length - 1], *state[LEADER:])))
 
-    def joiners(self, log: int) -> int:
+    def joinable_servers_mask(self, log: int) -> int:
         """Return the mask of servers that were never in the configurations of ``log`` and may be catching up.
 
         The mask is empty unless :attr:`Rules.counts_joiners` is set.
@@ -346,7 +346,7 @@ class MembershipModel:
 
     # -- symmetry reduction ---------------------------------------------------------------------------------------
 
-    def canonical(self, state: State) -> State:
+    def canonical_state(self, state: State) -> State:
         """Rename the servers so that states which differ only in server names become equal."""
         logs = self.logs
         server_logs = state[FIRST_LOG:]

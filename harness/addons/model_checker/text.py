@@ -8,7 +8,7 @@ from harness.addons.model_checker.checker import Certificate, Violation
 from harness.addons.model_checker.model import Bounds, Property, Rules
 from harness.util.phrases import count_noun
 
-STATEMENTS = {
+PROPERTY_DESCRIPTIONS = {
     Property.ONE_LEADER: "each term has at most one leader",
     Property.COMPLETENESS: "every later leader has all committed entries",
     Property.STATE_MACHINE: "no two different entries are committed at one index",
@@ -24,13 +24,13 @@ def rendered(found: Certificate | Violation) -> str:
         actions = [f"  {number}. {action.text}" for number, action in enumerate(found.actions, 1)]
         broken = (
             f"violated in {count_noun(len(actions), 'action')}: {found.broken}, which requires that "
-            f"{STATEMENTS[found.broken]} ({spent})"
+            f"{PROPERTY_DESCRIPTIONS[found.broken]} ({spent})"
         )
         return "\n".join([head, broken, *actions])
-    properties = ", ".join(found.judged)
-    if not found.complete:
+    properties = ", ".join(found.checked_properties)
+    if not found.is_complete:
         return (
-            f"{head}\nnot proved: no violation of {properties} so far, but {found.left:,} states remain "
+            f"{head}\nnot proved: no violation of {properties} so far, but {found.unexplored_states:,} states remain "
             f"unexplored ({spent})"
         )
     size = f"{found.transitions:,} transitions, depth {found.depth}"

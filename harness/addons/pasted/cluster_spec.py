@@ -81,15 +81,15 @@ class ParsedCluster:
 
     Attributes:
         view: The cluster view, or None if there are only listings. The members then come from database files.
-        named: The (name, address) of each node, starting with the nodes that run pods.
-        told: The assumptions that were made.
+        node_addresses: The (name, address) of each node, starting with the nodes that run pods.
+        assumptions: The assumptions that were made.
     """
 
     view: ClusterView | None
-    named: tuple[tuple[str, str], ...]
-    told: tuple[str, ...] = ()
+    node_addresses: tuple[tuple[str, str], ...]
+    assumptions: tuple[str, ...] = ()
 
-    def knows(self, fact: Fact) -> bool:
+    def has_fact(self, fact: Fact) -> bool:
         return self.view is not None and self.view.knows(fact)
 
 
@@ -114,7 +114,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
             reject_saved_plan(texts[-1].content, path)
     _check_database_files(databases)
     cluster = _parse_texts(texts, bool(databases), options)
-    view, assumptions = cluster.view, list(cluster.told)
+    view, assumptions = cluster.view, list(cluster.assumptions)
     releases = _resolve_versions(cluster, options, assumptions)
     initial_faults: list[tuple[str, Node]] = []  # Initial faults of running members, named as for --initial-fault.
     if view is not None and not databases:
@@ -124,12 +124,12 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
             if recreated := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
                 initial_faults += [("wipe" if len(recreated) == len(DATABASES) else f"{recreated[0]}-damaged", node)]
     members = _member_addresses(databases, view, tuple(node.address for _, node in initial_faults))
-    names = {address: name for name, address in reversed(cluster.named)}
+    names = {address: name for name, address in reversed(cluster.node_addresses)}
     nodes = tuple(
         (names.get(address, _node_name_from_address(address)), address)
         for address in _node_ips_order(members, cluster, options, assumptions)
     )
-    spares = tuple(pair for pair in cluster.named if pair[1] not in members)
+    spares = tuple(pair for pair in cluster.node_addresses if pair[1] not in members)
     timers = {summary.timer_ms for summary in databases}
     if view is not None:
         timers |= {status.election_timer for db in DATABASES for _, status in view.statuses(db)}
@@ -153,7 +153,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         nodes=(*nodes, *spares),
         down=down,
         deleted=tuple(
-            name for name in down if cluster.knows(Fact.NODES) and view is not None and view.node(name) is None
+            name for name in down if cluster.has_fact(Fact.NODES) and view is not None and view.node(name) is None
         ),
         files=tuple(summary.file for summary in databases),
         ids=tuple(_server_ids(view, members)) if view is not None and not databases else (),
@@ -272,8 +272,8 @@ def _node_ips_order(
                 todo="fix the problems that ovnswap status reports",
             )
         return listed
-    first = cluster.view.node_ips if cluster.view is not None and cluster.knows(Fact.NODE_IPS) else ()
-    named = (*first, *(address for _, address in cluster.named))
+    first = cluster.view.node_ips if cluster.view is not None and cluster.has_fact(Fact.NODE_IPS) else ()
+    named = (*first, *(address for _, address in cluster.node_addresses))
     listed = tuple(
         dict.fromkeys((*(host for host in named if host in members), *sorted(members, key=_address_sort_key)))
     )
@@ -286,7 +286,7 @@ def _resolve_versions(cluster: ParsedCluster, options: LabOverrides, assumptions
     """Return the versions, taken from the options, the files or the example defaults, in that order of precedence."""
     versions = override_versions(EXAMPLE_VERSIONS, options.kubernetes, options.kube_ovn, options.ovs)
     seen = cluster.view.versions if cluster.view is not None else Versions(kubernetes=versions.kubernetes)
-    known = {"kubernetes": cluster.knows(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
+    known = {"kubernetes": cluster.has_fact(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
     from_input = {
         name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)
     }

@@ -14,8 +14,8 @@ from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.cluster.names import CONTROLLER, MONITOR
 from harness.errors import BadInput, Refused
 
-LABEL = ("kube-ovn/role", "master")
-DIRECTORY = "/etc/origin/ovn"
+DEFAULT_NODE_LABEL = ("kube-ovn/role", "master")
+DEFAULT_DATABASE_DIRECTORY = "/etc/origin/ovn"
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,8 +26,8 @@ class InferredInstallation:
     reason why the object could not be parsed.
     """
 
-    label: tuple[str, str] = LABEL
-    directory: str = DIRECTORY
+    label: tuple[str, str] = DEFAULT_NODE_LABEL
+    directory: str = DEFAULT_DATABASE_DIRECTORY
     release: str = ""
     known: frozenset[Fact] = frozenset()
     unsupported: tuple[str, ...] = ()
@@ -35,18 +35,18 @@ class InferredInstallation:
 
 
 def infer_installation(
-    found: PastedFacts, nodes: Sequence[Node], hosts: Sequence[Node], namespace: str
+    facts: PastedFacts, nodes: Sequence[Node], hosts: Sequence[Node], namespace: str
 ) -> InferredInstallation:
     """Determine how ovn-central is installed.
 
     ``hosts`` lists the nodes that run ovn-central. ``nodes`` lists all known nodes, with any labels in the input.
     """
-    item = find_central_object(found, namespace)
-    releases = sorted(set(found.releases.kube_ovn))
+    item = find_central_object(facts, namespace)
+    releases = sorted(set(facts.releases.kube_ovn))
     release = releases[0] if len(releases) == 1 else ""
     if item is not None:
         try:
-            described = deployed.describe(
+            described = deployed.parse_installation(
                 item.item, [{"metadata": {"labels": dict(node.labels)}} for node in nodes], ""
             )
         except Refused as refusal:
@@ -57,7 +57,7 @@ def infer_installation(
         return InferredInstallation(described.label, described.directory, described.release or release, known)
     known = frozenset()
     if (
-        empty_list := next((parsed.source for parsed in found.objects if parsed.item["kind"] == "List"), None)
+        empty_list := next((parsed.source for parsed in facts.objects if parsed.item["kind"] == "List"), None)
     ) is not None:
         seen = f"{empty_list}: the list of Deployments is empty, although {CENTRAL} is running"
         why = "a plan needs the Deployments that it changes"
@@ -66,12 +66,12 @@ def infer_installation(
     # Every host has the label that ovn-central selects. If the hosts share only reserved labels, use their role label.
     common = set.intersection(*(set(node.labels.items()) for node in hosts)) if hosts else set()
     roles = sorted(common) if all(placement.is_reserved(key) for key, _ in common) else []
-    label = next((pair for pair in roles if pair[0].startswith("node-role.")), LABEL)
-    if any(node.labels.get(LABEL[0]) == LABEL[1] for node in hosts):
+    label = next((pair for pair in roles if pair[0].startswith("node-role.")), DEFAULT_NODE_LABEL)
+    if any(node.labels.get(DEFAULT_NODE_LABEL[0]) == DEFAULT_NODE_LABEL[1] for node in hosts):
         known |= {Fact.LABEL}
     directories = {
         listing.directory
-        for listing in found.files
+        for listing in facts.files
         if not listing.pod and listing.names and "ovnnb_db.db" in listing.names
     }
     if len(directories) == 1:
@@ -79,39 +79,44 @@ def infer_installation(
     return InferredInstallation(label, release=release, known=known)
 
 
-def find_central_object(found: PastedFacts, namespace: str) -> ParsedObject | None:
+def find_central_object(facts: PastedFacts, namespace: str) -> ParsedObject | None:
     """Return the last ovn-central object in ``namespace``, or None if the input has none."""
-    matches = [parsed for parsed in found.objects if (parsed.item.get("metadata") or {}).get("name") == CENTRAL]
+    matches = [parsed for parsed in facts.objects if (parsed.item.get("metadata") or {}).get("name") == CENTRAL]
     matches = [parsed for parsed in matches if (parsed.item["metadata"].get("namespace") or namespace) == namespace]
     return matches[-1] if matches else None
 
 
-def node_ips(found: PastedFacts, namespace: str, given: Sequence[str] | None = None) -> tuple[str, ...]:
-    """Return NODE_IPS from ``given``, the Deployment or a pod, in that order of precedence, or () if it is unknown.
+def node_ips(facts: PastedFacts, namespace: str, node_ips_override: Sequence[str] | None = None) -> tuple[str, ...]:
+    """Return NODE_IPS from ``node_ips_override``, the Deployment or a pod, in that order of precedence, or () if it is
+    unknown.
 
     Raise :class:`BadInput` if the list is invalid or two inputs disagree. Raise :class:`Refused` for a hosted control
     plane, whose members do not use node addresses.
     """
-    if given is not None:
-        if len(set(given)) != len(given) or not given or not all(map(is_ip, given)):
+    if node_ips_override is not None:
+        if (
+            len(set(node_ips_override)) != len(node_ips_override)
+            or not node_ips_override
+            or not all(map(is_ip, node_ips_override))
+        ):
             todo = (
                 "look up the current value: "
                 "kubectl -n kube-system get deployment ovn-central -o yaml | grep -A1 NODE_IPS"
             )
             raise BadInput(
-                f"invalid NODE_IPS {join_list(tuple(given))!r}",
+                f"invalid NODE_IPS {join_list(tuple(node_ips_override))!r}",
                 why="expected a comma-separated list of distinct IP addresses",
                 todo=todo,
             )
-        return tuple(given)
-    item = find_central_object(found, namespace)
-    servers = [host_of(answer.status.address) for answer in found.answers if answer.status is not None]
+        return tuple(node_ips_override)
+    item = find_central_object(facts, namespace)
+    servers = [host_of(answer.status.address) for answer in facts.answers if answer.status is not None]
     is_stateful = item is not None and item.item["kind"] == "StatefulSet"
     if is_stateful or any(host.startswith(f"{CENTRAL}-") for host in servers):
         raise deployed.hosted_control_plane_error(namespace)
     if item is not None and (workload := as_workload(item)) is not None and workload.env.get("NODE_IPS"):
         return split_list(workload.env["NODE_IPS"])
-    for before, after in zip(found.node_ips, found.node_ips[1:], strict=False):
+    for before, after in zip(facts.node_ips, facts.node_ips[1:], strict=False):
         if before[1] != after[1] and before[0].name != after[0].name:
             seen = f"{after[0]}: NODE_IPS is {join_list(after[1])} here, but {join_list(before[1])} at {before[0]}"
             raise BadInput(
@@ -119,15 +124,15 @@ def node_ips(found: PastedFacts, namespace: str, given: Sequence[str] | None = N
                 why="the input does not show which value is newer",
                 todo="remove the older value, or pass the current one with --node-ips",
             )
-    return next((addresses for _, addresses in (*found.node_ips[-1:], *found.pods_node_ips[-1:]) if addresses), ())
+    return next((addresses for _, addresses in (*facts.node_ips[-1:], *facts.pods_node_ips[-1:]) if addresses), ())
 
 
 # -- workloads -------------------------------------------------------------------------------------------------------
 
 
 def infer_workloads(
-    found: PastedFacts,
-    told: InferredInstallation,
+    facts: PastedFacts,
+    installation: InferredInstallation,
     pods: Sequence[Pod],
     counts: tuple[int, int],
     value: str,
@@ -139,7 +144,7 @@ def infer_workloads(
     addresses. ``counts`` is the number of nodes that run ovn-central, followed by the total number of nodes.
     """
     seen: dict[str, Workload] = {}
-    for parsed in found.objects:
+    for parsed in facts.objects:
         if (parsed.item.get("metadata") or {}).get("namespace", namespace) == namespace and parsed.item[
             "kind"
         ] != "List":
@@ -148,14 +153,14 @@ def infer_workloads(
                 seen[workload.name] = workload
     clients = [workload for name, workload in seen.items() if name not in (CENTRAL, MONITOR)]
     monitor = [workload for name, workload in seen.items() if name == MONITOR]
-    central_workload = replace(seen.get(CENTRAL) or _assumed_central(pods, value), unsupported=told.unsupported)
-    if clients or _clients_are_elsewhere(found, namespace):
+    central_workload = replace(seen.get(CENTRAL) or _assumed_central(pods, value), unsupported=installation.unsupported)
+    if clients or _clients_are_elsewhere(facts, namespace):
         return (central_workload, *clients, *monitor), True
-    release = max(found.releases.kube_ovn, default="", key=_version_numbers)
+    release = max(facts.releases.kube_ovn, default="", key=_version_numbers)
     default_clients = [_assumed_client("Deployment", CONTROLLER, CONTROLLER, value, counts[0], release)]
     default_clients += [_assumed_client("DaemonSet", "ovs-ovn", "ovs", value, counts[1], release)]
     assumed = {entry.name: entry for entry in (central_workload, *default_clients, *monitor)}
-    for row in found.workloads:  # Tables provide the pod counts.
+    for row in facts.workloads:  # Tables provide the pod counts.
         if row.name not in seen:
             assumed[row.name] = replace(
                 assumed[row.name], replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available
@@ -163,39 +168,39 @@ def infer_workloads(
     return tuple(assumed.values()), False
 
 
-def check_databases_are_local(found: PastedFacts) -> None:
+def check_databases_are_local(facts: PastedFacts) -> None:
     """Raise :class:`Refused` if the objects belong to a cluster whose databases run elsewhere.
 
     This applies to ``installMode=dataPlaneOnly`` and ``hcp`` in Kube-OVN's chart.
     """
-    for parsed in found.objects:
+    for parsed in facts.objects:
         if (parsed.item.get("metadata") or {}).get("name") == CONTROLLER:
             spec = parsed.item["spec"]["template"]["spec"]
-            address = kube_objects.environment(spec, CONTROLLER).get("OVN_NB_ADDR")
+            address = kube_objects.container_environment(spec, CONTROLLER).get("OVN_NB_ADDR")
             if address:
                 seen = f"{CENTRAL} runs elsewhere: {CONTROLLER} connects to {address}"
                 raise Refused(seen, todo="use the cluster or namespace that serves that address")
 
 
-def check_not_scaled_to_zero(found: PastedFacts, namespace: str) -> None:
+def check_not_scaled_to_zero(facts: PastedFacts, namespace: str) -> None:
     """Raise :class:`Refused` if ovn-central is scaled to 0 and no later pod listing or status exists."""
-    item = find_central_object(found, namespace)
-    counts = [(row.source, row.replicas) for row in found.workloads if row.name == CENTRAL]
+    item = find_central_object(facts, namespace)
+    counts = [(row.source, row.replicas) for row in facts.workloads if row.name == CENTRAL]
     counts += [(item.source, item.item.get("spec", {}).get("replicas", 1))] if item is not None else []
     seen = [
-        *(entry.source for entry in found.pods),
-        *(entry.source for entry in found.answers if entry.status is not None),
+        *(entry.source for entry in facts.pods),
+        *(entry.source for entry in facts.answers if entry.status is not None),
     ]
-    for entry in found.scaled:
+    for entry in facts.scaled:
         counts += [entry] if not counts or counts[-1][0].moment.order(entry[0].moment) > 0 else []
     source, count = counts[-1] if counts else (None, 1)
     if source is not None and count == 0 and not any(source.moment.order(entry.moment) > 0 for entry in seen):
-        replicas = str(len(node_ips(found, namespace)) or "NUMBER")
+        replicas = str(len(node_ips(facts, namespace)) or "NUMBER")
         count_hint = "" if replicas.isdigit() else " to one replica for each address in NODE_IPS"
         raise Refused(
             f"{source}: deployment/{CENTRAL} is scaled to 0, so both databases are down",
             why="existing traffic continues, but new pods get no network",
-            todo=f"check which nodes still have their database files (ls -l {DIRECTORY}), "
+            todo=f"check which nodes still have their database files (ls -l {DEFAULT_DATABASE_DIRECTORY}), "
             f"then scale it up{count_hint}: "
             f"kubectl scale deployment/{CENTRAL} -n {namespace} --replicas={replicas}",
         )
@@ -211,7 +216,7 @@ def _clients_are_elsewhere(facts: PastedFacts, namespace: str) -> bool:
     for parsed in facts.objects:
         meta = parsed.item.get("metadata") or {}
         if meta.get("namespace", namespace) == namespace:
-            listed.append((str(meta.get("name")), parsed.listed and _lists_all_workloads(parsed.source)))
+            listed.append((str(meta.get("name")), parsed.is_list_item and _lists_all_workloads(parsed.source)))
     return (CENTRAL, True) in listed and all(name != CONTROLLER for name, _ in listed)
 
 

@@ -49,12 +49,12 @@ _ITEM_SEPARATOR = re.compile(r"[\s,]*")
 class ParsedObject:
     """A parsed object, whose ``item`` always has a ``kind`` key.
 
-    ``listed`` is true if the object is part of a list, which kubectl prints when no name is given.
+    ``is_list_item`` is true if the object is part of a list, which kubectl prints when no name is given.
     """
 
     source: InputLocation
     item: Object
-    listed: bool = False
+    is_list_item: bool = False
 
 
 def parse_objects(section: CommandSection) -> Iterator[ParsedObject]:
@@ -67,7 +67,7 @@ def parse_objects(section: CommandSection) -> Iterator[ParsedObject]:
         text = _QUOTED_KEYS.sub(r"\1\2:", text)
         section = replace(section, text=text)
     if "deploy" in section.command and _EMPTY_LIST_PATTERN.search(text) is not None:
-        yield ParsedObject(section.source(), {"kind": "List"}, listed=True)
+        yield ParsedObject(section.source(), {"kind": "List"}, is_list_item=True)
     elif _KUBERNETES_KEY.search(text) is not None:
         yield from _parse_json(section)
     elif "apiVersion:" in text or "serverVersion:" in text:
@@ -277,8 +277,8 @@ def as_pod(found: ParsedObject) -> PodRow | None:
     is_database_pod = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
     if not is_database_pod and not any(variable in ("NODE_IPS", "OVN_DB_IPS") for variable in variables):
         return None
-    container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
-    pod = kube_objects.pod(item, container, 0.0)
+    container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with_variable(spec, "OVN_DB_IPS")
+    pod = kube_objects.parse_pod(item, container, 0.0)
     _check_names(found.source, {"pod": pod.name or None, "node": pod.node or ""}, pod.address)
     return PodRow(found.source, str(item["metadata"].get("namespace", "")), pod, None, since_1970=True)
 
@@ -287,11 +287,11 @@ def as_pod(found: ParsedObject) -> PodRow | None:
 def as_node(found: ParsedObject) -> NodeRow:
     """Convert a Node to a row that includes all of its internal addresses."""
     item = found.item
-    node = kube_objects.node(item, ())
+    node = kube_objects.parse_node(item, ())
     internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
     version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
     release = int(version[0]), int(version[1])
-    if kube_objects.condition(item, "Ready") is None:
+    if kube_objects.find_condition(item, "Ready") is None:
         raise MissingField("status.conditions[type=Ready]")
     for address in internal or [None]:
         _check_names(found.source, {"node": node.name or None}, address)
@@ -310,8 +310,8 @@ def as_workload(found: ParsedObject) -> Workload | None:
     has_addresses = any(e["name"] == "OVN_DB_IPS" for c in template["containers"] for e in c.get("env") or [])
     if name not in (CENTRAL, MONITOR) and not has_addresses:
         return None
-    container = CENTRAL if name == CENTRAL else kube_objects.container_with(template, "OVN_DB_IPS")
-    workload = kube_objects.workload(str(item["kind"]), item, container)
+    container = CENTRAL if name == CENTRAL else kube_objects.container_with_variable(template, "OVN_DB_IPS")
+    workload = kube_objects.parse_workload(str(item["kind"]), item, container)
     _check_names(found.source, {"workload": workload.name or None}, None)
     for variable in ("NODE_IPS", "OVN_DB_IPS"):
         wrong = [part for part in workload.env.get(variable, "").split(",") if part.strip() and not is_ip(part.strip())]

@@ -27,7 +27,7 @@ class ClassifiedRemarks(NamedTuple):
 
 
 def classify_remarks(
-    found: PastedFacts, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[StatusResponse]
+    facts: PastedFacts, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[StatusResponse]
 ) -> ClassifiedRemarks:
     """Classify the changes and faults that concern the databases, ``nodes`` or ``pods`` as relevant or superseded.
 
@@ -35,16 +35,16 @@ def classify_remarks(
     servers that the leader has heard from since.
     """
     outputs = {
-        db.value: [item.source for item in found.answers if item.database is db and item.status] for db in DATABASES
+        db.value: [item.source for item in facts.answers if item.database is db and item.status] for db in DATABASES
     }
-    outputs |= {PODS: [item.source for item in found.pods], NODES: [item.source for item in found.nodes]}
+    outputs |= {PODS: [item.source for item in facts.pods], NODES: [item.source for item in facts.nodes]}
     unready = {pod.name for pod in pods if not pod.ready}
     names = {name for node in nodes for name in (node.name, node.address)}.union(pod.name for pod in pods)
     named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)", re.ASCII)
     fault_lines = [
-        item for item in found.troubles if item.pod not in unready and (not item.about or named.search(item.about))
+        item for item in facts.troubles if item.pod not in unready and (not item.about or named.search(item.about))
     ]
-    for row in found.workloads if not unready and outputs[PODS] else ():
+    for row in facts.workloads if not unready and outputs[PODS] else ():
         # This contradicts the pod listing, in which all pods are Ready.
         if row.name == CENTRAL and row.ready < row.replicas:
             fault_lines.append(InterleavedLine(row.source, f"{CENTRAL} {row.ready}/{row.replicas}", frozenset({PODS})))
@@ -54,18 +54,18 @@ def classify_remarks(
         parts = frozenset({answer.database.value})
         fault_lines.append(InterleavedLine(answer.source, answer.error, parts, lasts=has_no_cluster(answer.error)))
     ready = {node.name for node in nodes if node.ready}
-    rows = (row for listing in found.nodes for row in listing.rows if not row.node.ready and row.node.name in ready)
+    rows = (row for listing in facts.nodes for row in listing.rows if not row.node.ready and row.node.name in ready)
     remarks, earlier = [], [InterleavedLine(row.source, f"{row.node.name} NotReady", NOTHING) for row in rows]
-    healthy_storage = [item.source for item in found.storage if not item.is_bad]
+    healthy_storage = [item.source for item in facts.storage if not item.is_bad]
     resolved = (
-        item for item in found.storage if item.of_anybody and item.is_bad and _is_followed(item.source, healthy_storage)
+        item for item in facts.storage if item.of_anybody and item.is_bad and _is_followed(item.source, healthy_storage)
     )
     earlier += (InterleavedLine(item.source, f"status: {item.words}", NOTHING) for item in resolved)
-    for number, item in enumerate((*found.changes, *fault_lines)):
+    for number, item in enumerate((*facts.changes, *fault_lines)):
         old = [part for part, seen in outputs.items() if part in item.parts and not _is_followed(item.source, seen)]
         old = [part for part in old if outputs[part] or item.parts == {part}]
         if old or item.lasts:
-            outdated = tuple(old) if number < len(found.changes) else ()
+            outdated = tuple(old) if number < len(facts.changes) else ()
             remarks.append(Remark(str(item.source), item.line[:MAX_EXCERPT_LENGTH], outdated))
         else:
             earlier.append(item)

@@ -56,7 +56,7 @@ class CommandForm:
     pattern: str
 
 
-FORMS: tuple[CommandForm, ...] = (
+COMMAND_FORMS: tuple[CommandForm, ...] = (
     CommandForm("list", "kubectl -n kube-system get pod -o wide | grep central", r"kubectl get (?:pods?|po)\b.*"),
     CommandForm("status", "kubectl ko nb status", rf"kubectl ko {_DATABASE_PATTERN} status"),
     CommandForm(
@@ -166,7 +166,7 @@ FORMS: tuple[CommandForm, ...] = (
     CommandForm("sleep", "sleep 60", r"sleep (?P<seconds>\d+(?:\.\d+)?)(?P<unit>[smh]?)"),
 )
 
-UNTRIED = "untried"
+UNSIMULATED_VERB = "untried"
 """The action name of a command that is recognized but cannot be simulated."""
 READ_ONLY_VERBS = ("list", "status")
 """The action names of read-only commands."""
@@ -237,10 +237,10 @@ class UnsimulatedCommand:
 ParsedLine = RunbookCommand | Heading | UnrecognizedLine
 
 
-def installs_database_file(words: list[str]) -> bool:
+def installs_database_file(argv: list[str]) -> bool:
     """Return whether a command moves or copies a database file or directory into place, on any host."""
-    parent, _, name = words[-1].rstrip("/").rpartition("/")
-    moves = any(program in words[:-2] for program in ("mv", "cp", "install"))
+    parent, _, name = argv[-1].rstrip("/").rpartition("/")
+    moves = any(program in argv[:-2] for program in ("mv", "cp", "install"))
     return moves and (name in DATABASE_FILE_NAMES or (name == "ovn" and parent not in ("", "/root", "/tmp")))
 
 
@@ -252,21 +252,21 @@ def _find_destination(argv: list[str]) -> dict[str, str]:
     return {"into": directory, "installs": name}
 
 
-def parse_command(words: list[str], line: int, text: str, prose: str = "") -> RunbookCommand | str:
+def parse_command(argv: list[str], line: int, text: str, prose: str = "") -> RunbookCommand | str:
     """Parse a command into a :class:`RunbookCommand`, or return a description of what was expected.
 
     ``text`` is the command as written in the file.
     """
-    if installs_database_file(words):
-        pod = re.search(r"<POD@([^<>]+)>", " ".join(words))
-        parts = {"why": UNVERIFIED_FILE, "node": words[1] if words[0] == "ssh" else pod[1] if pod else ""}
-        return RunbookCommand(UNTRIED, line, text, parts | _find_destination(words), None, prose)
+    if installs_database_file(argv):
+        pod = re.search(r"<POD@([^<>]+)>", " ".join(argv))
+        parts = {"why": UNVERIFIED_FILE, "node": argv[1] if argv[0] == "ssh" else pod[1] if pod else ""}
+        return RunbookCommand(UNSIMULATED_VERB, line, text, parts | _find_destination(argv), None, prose)
     normalized, namespace = split_namespace(
-        [_PLACEHOLDER_PATTERN.sub(lambda f: f[0].replace(" ", "-"), word) for word in words]
+        [_PLACEHOLDER_PATTERN.sub(lambda f: f[0].replace(" ", "-"), word) for word in argv]
     )
     if normalized[:4] == ["kubectl", "ko", "nb", "restore"]:
-        return RunbookCommand(UNTRIED, line, text, {"why": PLUGIN_RESTORE}, namespace, prose)
-    for form in FORMS:
+        return RunbookCommand(UNSIMULATED_VERB, line, text, {"why": PLUGIN_RESTORE}, namespace, prose)
+    for form in COMMAND_FORMS:
         match = re.fullmatch(form.pattern, " ".join(normalized))
         if match:
             parts = {name: value for name, value in match.groupdict().items() if value is not None}
@@ -282,7 +282,7 @@ def parse_command(words: list[str], line: int, text: str, prose: str = "") -> Ru
     )
     is_valid = is_known and _KNOWN_WITHOUT_STEP.match(" ".join(normalized))
     return (
-        RunbookCommand(UNTRIED, line, text, {"why": NO_MATCHING_RULE}, namespace, prose)
+        RunbookCommand(UNSIMULATED_VERB, line, text, {"why": NO_MATCHING_RULE}, namespace, prose)
         if is_valid
         else _describe_expected(normalized)
     )
@@ -295,7 +295,7 @@ def extract_mentioned_command(text: str) -> str:
     """
     words = text.split()[:_MAX_MENTION_WORDS]
     normalized = " ".join(normalize_command(strip_wrappers(words)))
-    for form in FORMS:
+    for form in COMMAND_FORMS:
         if form.verb not in READ_ONLY_VERBS and (match := re.match(form.pattern + _COMMAND_END, normalized)):
             has_real_names = all(
                 re.search(r"[\d<$./-]", value or "")
@@ -319,7 +319,7 @@ def _describe_expected(argv: list[str]) -> str:
     def shared(form: CommandForm) -> int:
         return sum(takewhile(bool, map(eq, argv, normalize_command(form.example.split()))))
 
-    best = max(FORMS, key=shared)
+    best = max(COMMAND_FORMS, key=shared)
     is_near = shared(best) > (argv[0] == "kubectl")
     return (
         f"a command such as: {best.example}"

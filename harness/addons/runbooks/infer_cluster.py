@@ -22,7 +22,7 @@ from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec, ServerId
 
-LABELS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+CENTRAL_LABEL_KEYS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 """The label keys by which Kube-OVN's charts select ovn-central nodes (MASTER_NODES_LABEL in the chart values)."""
 DEFAULT_SPEC = ClusterSpec()
 _EXAMPLE_NODES_BY_ADDRESS = dict(
@@ -58,13 +58,13 @@ class MentionedNodes:
 
     Attributes:
         nodes: Addresses by node name.
-        lists: The address lists, in file order.
-        alone: The addresses outside any list, each with the text that precedes it.
+        address_lists: The address lists, in file order.
+        unlisted_addresses: The addresses outside any list, each with the text that precedes it.
     """
 
     nodes: dict[str, str]
-    lists: tuple[tuple[str, ...], ...]
-    alone: dict[str, str]
+    address_lists: tuple[tuple[str, ...], ...]
+    unlisted_addresses: dict[str, str]
 
     @classmethod
     def from_text(cls, text: str) -> MentionedNodes:
@@ -89,29 +89,33 @@ class MentionedNodes:
     @property
     def addresses(self) -> list[str]:
         """The member addresses, taken from the first of the longest address lists, or else from the named nodes."""
-        if self.lists:
-            return [*max(self.lists, key=len)]
+        if self.address_lists:
+            return [*max(self.address_lists, key=len)]
         return [*self.nodes.values()] if len(self.nodes) > 1 else []
 
-    def guess_target_address(self, *, joins: bool, other: str = "") -> str:
-        """Guess the address of the joining node if ``joins`` is set, or else of the departing node.
+    def guess_target_address(self, *, is_joining: bool, other: str = "") -> str:
+        """Guess the address of the joining node if ``is_joining`` is set, or else of the departing node.
 
         Return "" if there is no candidate. ``other`` is the address of the other node in a replacement, which is
         avoided.
         """
-        keywords, opposite = (_NEW, _OLD) if joins else (_OLD, _NEW)
-        unlisted = {address: context.lower() for address, context in self.alone.items() if address != other}
+        keywords, opposite = (_NEW, _OLD) if is_joining else (_OLD, _NEW)
+        unlisted = {
+            address: context.lower() for address, context in self.unlisted_addresses.items() if address != other
+        }
         described = [
             at for at, context in unlisted.items() if re.search(keywords, context) and not re.search(opposite, context)
         ]
         listed = self.addresses
-        differ = [at for at in listed if at != other and any(at not in address_list for address_list in self.lists)]
+        differ = [
+            at for at in listed if at != other and any(at not in address_list for address_list in self.address_lists)
+        ]
         # Ignore other networks, whose addresses are often name servers.
         network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""
         unnamed = [at for at in unlisted if at not in self.nodes.values() and at.startswith(network)]
         if candidates := [*described, *(unnamed if len(unnamed) == 1 else ()), *differ]:
             return candidates[0]
-        if not (joins and listed):
+        if not (is_joining and listed):
             return ""
         numbers = [int(ipaddress.ip_address(at)) for at in listed]
         put_first = len(listed) > 2 and sorted(numbers) == [*numbers[1:], numbers[0]]
@@ -122,17 +126,17 @@ class MentionedNodes:
 class InferredCluster:
     """The cluster that one procedure is written for.
 
-    The procedure starts at ``line`` and performs the operation ``verb``, such as ``remove``, on ``node``. ``literal``
-    is true if the procedure applies only to this cluster. That holds for a replacement, and for a file that uses
-    addresses or IDs without a listing that maps them to nodes.
+    The procedure starts at ``line`` and performs the operation ``verb``, such as ``remove``, on ``node``.
+    ``is_cluster_specific`` is true if the procedure applies only to this cluster. That holds for a replacement, and for
+    a file that uses addresses or IDs without a listing that maps them to nodes.
     """
 
     verb: str
     line: int
     node: str
     spec: ClusterSpec
-    literal: bool
-    named: bool = False
+    is_cluster_specific: bool
+    has_named_target: bool = False
     """Whether the target node's name comes from the file."""
 
     def describe(self) -> str:
@@ -154,7 +158,7 @@ class InferredCluster:
         adjusted to match. Text that is already written for this node and cluster is returned unchanged.
         """
         mentioned = {at for at in self.spec.addresses() if re.search(rf"(?<![\w.]){re.escape(at)}\b", text)}
-        if spec.nodes and (self.node == node if self.named else mentioned <= {*spec.addresses()}):
+        if spec.nodes and (self.node == node if self.has_named_target else mentioned <= {*spec.addresses()}):
             return text, spec
         names = {self.node: node}
         file_members, lab_members = (
@@ -199,8 +203,8 @@ def infer_installation(calls: Sequence[RunbookCommand]) -> ClusterSpec:
     """Return the default cluster with the namespace, label and directory that the commands use."""
     namespaces = (call.namespace for call in calls if not call.may_target_other_pods)
     namespace_counts = Counter(namespace for namespace in namespaces if namespace and not is_placeholder(namespace))
-    labels = [call for call in calls if call.verb in ("label", "unlabel") and call["key"] in LABELS]
-    labels.sort(key=lambda call: (LABELS.index(call["key"]), call.verb == "unlabel"))
+    labels = [call for call in calls if call.verb in ("label", "unlabel") and call["key"] in CENTRAL_LABEL_KEYS]
+    labels.sort(key=lambda call: (CENTRAL_LABEL_KEYS.index(call["key"]), call.verb == "unlabel"))
     label = DEFAULT_SPEC.label
     if labels and labels[0]["key"] != label[0]:
         label = labels[0]["key"], labels[0]["value"]
@@ -214,13 +218,13 @@ def infer_installation(calls: Sequence[RunbookCommand]) -> ClusterSpec:
 
 
 def infer_procedure_cluster(
-    section: ProcedureSection, example: ExampleCluster, usual: ClusterSpec, text: str, *, first: bool
+    section: ProcedureSection, example: ExampleCluster, default_spec: ClusterSpec, text: str, *, first: bool
 ) -> InferredCluster:
     """Infer the cluster at the start of the procedure ``section``.
 
     ``text`` is the whole file, and ``example`` holds the kubectl listings and Raft statuses shown in it. These describe
-    the state before the file's first procedure, and ``first`` is true if ``section`` is that procedure. ``usual``
-    provides the default settings.
+    the state before the file's first procedure, and ``first`` is true if ``section`` is that procedure.
+    ``default_spec`` provides the default settings.
     """
     mentioned = MentionedNodes.from_text(text)
     pairs = {**mentioned.nodes, **example.nodes}
@@ -234,7 +238,7 @@ def infer_procedure_cluster(
         name for name in dict.fromkeys(node_arguments) if not is_ip(name) and _NODE_NAME_PATTERN.fullmatch(name)
     ]
     if not (listed or kicked or ids or named_nodes or example_addresses or mentioned.addresses):
-        spec = replace(usual, members=_count_other_members(section) + (section.verb != PlanVerb.ADD), spares=1)
+        spec = replace(default_spec, members=_count_other_members(section) + (section.verb != PlanVerb.ADD), spares=1)
         node = spec.node_names()[
             0 if section.verb == PlanVerb.RECOVER else spec.members - (section.verb != PlanVerb.ADD)
         ]
@@ -245,14 +249,16 @@ def infer_procedure_cluster(
         new_address = (
             pairs.get(new)
             or next(iter(fresh), "")
-            or mentioned.guess_target_address(joins=True, other=pairs.get(target_name) or kicked)
+            or mentioned.guess_target_address(is_joining=True, other=pairs.get(target_name) or kicked)
         )
     address = pairs.get(target_name) or kicked or _infer_target_address(section, example)
     if not address and not listed and section.verb in (PlanVerb.ADD, PlanVerb.REMOVE, PlanVerb.REPLACE):
-        address = mentioned.guess_target_address(joins=section.verb == PlanVerb.ADD, other=new_address)
+        address = mentioned.guess_target_address(is_joining=section.verb == PlanVerb.ADD, other=new_address)
     known_addresses = list(listed) if listed or example_addresses else mentioned.addresses
     known_addresses = (
-        [] if kicked and not listed and not mentioned.lists and kicked not in known_addresses else known_addresses
+        []
+        if kicked and not listed and not mentioned.address_lists and kicked not in known_addresses
+        else known_addresses
     )
     if (
         section.verb == PlanVerb.REMOVE
@@ -264,7 +270,10 @@ def infer_procedure_cluster(
         known_addresses = known_addresses if entry in known_addresses else _insert_address(known_addresses, entry)
     known_addresses = [entry for entry in known_addresses if entry != new_address]
     members, address = _infer_members(
-        section, known_addresses, address, from_commands=bool(listed or (mentioned.lists and not example_addresses))
+        section,
+        known_addresses,
+        address,
+        from_commands=bool(listed or (mentioned.address_lists and not example_addresses)),
     )
     spares = (
         [address]
@@ -280,7 +289,7 @@ def infer_procedure_cluster(
     names = _assign_names(target_name, named_nodes, address, members, names)
     non_members = [(name, entry) for entry, name in names.items() if entry not in (*members, *spares)]
     spec = replace(
-        usual,
+        default_spec,
         members=len(members),
         spares=len(spares) + len(non_members),
         nodes=(*((names.get(entry, _name_from_address(entry)), entry) for entry in (*members, *spares)), *non_members),

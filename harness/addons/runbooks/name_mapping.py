@@ -13,14 +13,14 @@ from dataclasses import dataclass, field
 from harness.addons.runbooks.command_table import RunbookCommand
 from harness.cluster import ClusterView, Database, Node
 from harness.cluster.addresses import host_of, is_ip, split_list
-from harness.cluster.kube_ovn_releases import allows_blanks
+from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 
 _POD = re.compile(
     r"(?P<pod>ovn-central-\S+) +\d+/\d+ .*? (?P<address>(?:\d+\.){3}\d+|[0-9a-f:]*:[0-9a-f:]+) +(?P<node>\S+)"
 )
-SERVER = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
+SERVER_LINE_PATTERN = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
 _PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
 NEW_NODE_PLACEHOLDER = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
 """A placeholder for the name or address of the new node in a replacement."""
@@ -50,7 +50,7 @@ class ExampleCluster:
         """
         example = cls()
         for number, line in enumerate(text.splitlines(), 1):
-            pod, server = _POD.search(line), SERVER.search(line)
+            pod, server = _POD.search(line), SERVER_LINE_PATTERN.search(line)
             pasted_address = pod["address"] if pod else host_of(server[2]) if server else ""
             if pasted_address and not is_ip(pasted_address):
                 raise BadInput(
@@ -70,11 +70,13 @@ class ExampleCluster:
                 example._add_member(address)
         return example
 
-    def with_defaults(self, home: ClusterSpec) -> ExampleCluster:
-        """Return a copy with missing node names and server IDs filled in from the cluster specification ``home``."""
+    def with_defaults(self, original_spec: ClusterSpec) -> ExampleCluster:
+        """Return a copy with missing node names and server IDs filled in from the cluster specification
+        ``original_spec``.
+        """
         nodes = dict(self.nodes)
-        nodes |= {name: address for name, address in home.nodes if address not in self.nodes.values()}
-        default_ids = {(server_id.database, server_id.begins[:4]): server_id.address for server_id in home.ids}
+        nodes |= {name: address for name, address in original_spec.nodes if address not in self.nodes.values()}
+        default_ids = {(server_id.database, server_id.begins[:4]): server_id.address for server_id in original_spec.ids}
         members = list(dict.fromkeys([*self.members, *nodes.values()]))
         return ExampleCluster(nodes, {**default_ids, **self.ids}, members, self.pods)
 
@@ -98,32 +100,32 @@ class Unbound(Exception):
 class NameMapping:
     """A mapping from a runbook's example cluster to the target cluster.
 
-    ``own`` is the runbook's name for its target node, or "" if it uses a placeholder. ``own_address`` is that node's
-    address in the runbook.
+    ``target_name`` is the runbook's name for its target node, or "" if it uses a placeholder. ``target_address`` is
+    that node's address in the runbook.
     """
 
     view: ClusterView
     node: Node
-    own: str
-    own_address: str
+    target_name: str
+    target_address: str
     example: ExampleCluster
-    listed: tuple[str, ...]
+    node_ips: tuple[str, ...]
     """The NODE_IPS of the target cluster."""
-    lab: bool = False
-    fits: bool = True
+    is_lab: bool = False
+    may_match_cluster: bool = True
     """Whether the runbook may be written for the target cluster itself, and not for an example cluster.
 
     If so, its address lists are used as written, without adding the members that they omit.
     """
     newcomer: Node | None = None
-    """The new node of a replacement. ``new`` is the runbook's name or placeholder for it."""
-    new: str = ""
+    """The new node of a replacement. ``new_node_name`` is the runbook's name or placeholder for it."""
+    new_node_name: str = ""
 
     def map_node_name(self, text: str) -> str:
         """Map a node name, address or placeholder to the name of a node in the cluster."""
-        if self.newcomer is not None and (text == self.new or NEW_NODE_PLACEHOLDER.fullmatch(text)):
+        if self.newcomer is not None and (text == self.new_node_name or NEW_NODE_PLACEHOLDER.fullmatch(text)):
             return self.newcomer.name
-        if is_placeholder(text) or text in (self.own, self.node.name):
+        if is_placeholder(text) or text in (self.target_name, self.node.name):
             return self.node.name
         address = self.example.nodes.get(text, text if is_ip(text) else None)
         node = self.view.node_at(self.map_address(address)) if address is not None else self.view.node(text)
@@ -142,7 +144,7 @@ class NameMapping:
             return self.map_node_name(text)
         pod = next((pod for pod in self.view.pods_of("ovn-central") if pod.name == text), None)
         if pod is None or pod.node is None:
-            if self.lab:  # Use the node from the file's own listing, or else the target node.
+            if self.is_lab:  # Use the node from the file's own listing, or else the target node.
                 return self.map_node_name(self.example.pods.get(text, self.node.name))
             raise Unbound(
                 f"an ovn-central pod of the cluster, or <POD>, instead of {text}",
@@ -154,10 +156,10 @@ class NameMapping:
         """Map one address or placeholder to an address in the cluster."""
         host = host_of(text)
         if self.newcomer is not None and (
-            NEW_NODE_PLACEHOLDER.fullmatch(text) or host == self.example.nodes.get(self.new)
+            NEW_NODE_PLACEHOLDER.fullmatch(text) or host == self.example.nodes.get(self.new_node_name)
         ):
             return self.newcomer.address
-        if is_placeholder(text) or (self.own_address and host == self.own_address):
+        if is_placeholder(text) or (self.target_address and host == self.target_address):
             return self.node.address
         if self._is_literal and self.view.node_at(host) is not None:
             return host
@@ -166,19 +168,19 @@ class NameMapping:
             return cluster_members[example_members.index(host)]
         raise Unbound(f"an address of the cluster instead of {text}")
 
-    def map_address_list(self, value: str, joins: bool) -> tuple[str, ...]:
+    def map_address_list(self, value: str, is_joining: bool) -> tuple[str, ...]:
         """Translate the runbook's address list ``value`` to addresses of the target cluster.
 
         A list that has all of the example's other members gets all of the target cluster's other members, even if the
-        two clusters differ in size. ``joins`` is true if a list with placeholders includes the target node.
+        two clusters differ in size. ``is_joining`` is true if a list with placeholders includes the target node.
         """
         items = split_list(value)
         if any(is_placeholder(item) for item in items):
             others = self._other_members()[1]
             if self.newcomer is not None:
-                return (*(self.listed if len(items) > len(self.listed) else others), self.newcomer.address)
-            return (*others, self.node.address) if joins else others
-        if re.search(r"\s", value) and not allows_blanks(self.view.versions.kube_ovn):
+                return (*(self.node_ips if len(items) > len(self.node_ips) else others), self.newcomer.address)
+            return (*others, self.node.address) if is_joining else others
+        if re.search(r"\s", value) and not allows_spaces_in_node_ips(self.view.versions.kube_ovn):
             why = "if the list contains spaces, a pod cannot find its own address in it and crashes in a loop"
             raise Unbound("comma-separated addresses without spaces", why)
         if not items or not all(is_ip(host_of(item)) for item in items):
@@ -225,10 +227,14 @@ class NameMapping:
     @property
     def _is_literal(self) -> bool:
         """Whether the file is written for the target cluster itself."""
-        return self.fits and self.own in ("", self.node.name) and self.own_address in ("", self.node.address)
+        return (
+            self.may_match_cluster
+            and self.target_name in ("", self.node.name)
+            and self.target_address in ("", self.node.address)
+        )
 
     def _other_members(self) -> tuple[list[str], tuple[str, ...]]:
         """Return the non-target members of the example and of the cluster, each in order."""
-        targets = self.own_address, self.example.nodes.get(self.new)
+        targets = self.target_address, self.example.nodes.get(self.new_node_name)
         example_members = [address for address in self.example.members if address not in targets]
-        return example_members, tuple(address for address in self.listed if address != self.node.address)
+        return example_members, tuple(address for address in self.node_ips if address != self.node.address)

@@ -118,17 +118,17 @@ class RunbookInterpreter(OperatorShell):
     async def _run_parts(self, parts: Sequence[SourceCommand | Heading]) -> int:
         for part in parts:
             await self.run_part(part)
-        return self._abort_code if self.page else self.shell.last
+        return self._abort_code if self.page else self.shell.last_exit_code
 
     async def run_part(self, part: SourceCommand | Heading) -> None:
         if isinstance(part, Heading):
             return
-        before, self._is_unattended = self.shell, part.alone
-        if part.alone:
+        before, self._is_unattended = self.shell, part.runs_in_own_shell
+        if part.runs_in_own_shell:
             self.shell = replace(before.create_subshell(), options=frozenset("e"), is_sub=False)
         if self.page:
             await self.clock.sleep(self.pace)
-            self.locations[0] = part.host or part.above, False
+            self.locations[0] = part.host or part.mentioned_hosts, False
             self.locations[1:] = [location for location in self.locations[1:] if location[1] or not part.host]
             self._enter_location(self.shell.files.cwd)
         try:

@@ -37,12 +37,12 @@ _RESTART_COMMANDS = (("restart", CENTRAL), ("delete", CENTRAL))
 _REPLACEMENT_WORD_PATTERN = re.compile(r"replac|swap|更换|替换|迁移", re.IGNORECASE)
 
 
-def split_procedures(parts: Sequence[ParsedLine], label: str, asked: str = "") -> list[ProcedureSection]:
+def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: str = "") -> list[ProcedureSection]:
     """Return the file's procedures in order, or [] if no command identifies one.
 
     ``label`` is the key of ovn-central's node label. A removal and an addition of another node form one replacement.
     They stay separate if each sets its own NODE_IPS and the file has headings, none of which mentions a replacement.
-    ``asked`` (the ``--verb`` option) overrides this.
+    ``requested_verb`` (the ``--verb`` option) overrides this.
     """
     marks = [
         (at, "recover" if part["why"] in REBUILD_REASONS else _OPERATIONS_BY_VERB[part.verb])
@@ -73,7 +73,7 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, asked: str = "") -
             verb = "repair"  # The server is kicked only so that it can rejoin.
         unclear = tuple(part for part in parts[start:end] if isinstance(part, UnrecognizedLine))
         procedures.append(ProcedureSection(verb, parts[start].line, calls, unclear))
-    if {procedure.verb for procedure in procedures} != {"remove", "add"} or asked in ("remove", "add"):
+    if {procedure.verb for procedure in procedures} != {"remove", "add"} or requested_verb in ("remove", "add"):
         return procedures
     calls = tuple(call for procedure in procedures for call in procedure.calls)
     labels = [(call.verb, call["node"]) for call in calls if call["key"] == label]
@@ -84,7 +84,7 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, asked: str = "") -
         for procedure in procedures
     )
     are_separate = each_sets_node_ips and headings and not any(map(_REPLACEMENT_WORD_PATTERN.search, headings))
-    if len(new) > 1 or len(old) > 1 or old == new or (are_separate and asked != "replace"):
+    if len(new) > 1 or len(old) > 1 or old == new or (are_separate and requested_verb != "replace"):
         return procedures
     return [
         ProcedureSection(

@@ -8,14 +8,14 @@ from dataclasses import replace
 
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,
-    UNTRIED,
+    UNSIMULATED_VERB,
     UNVERIFIED_FILE,
     RunbookCommand,
     UnrecognizedLine,
     UnsimulatedCommand,
 )
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER
-from harness.addons.runbooks.name_mapping import SERVER, NameMapping, Unbound, is_placeholder
+from harness.addons.runbooks.name_mapping import SERVER_LINE_PATTERN, NameMapping, Unbound, is_placeholder
 from harness.addons.runbooks.sections import ProcedureSection
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, split_list
@@ -46,7 +46,7 @@ def convert_to_steps(
     untried: list[UnsimulatedCommand] = []
     converter = _StepConverter(section, binding)
     for call in section.calls:
-        if call.verb == UNTRIED:
+        if call.verb == UNSIMULATED_VERB:
             untried.append(_to_unsimulated(call, binding))
             continue
         if call.namespace not in (None, "", binding.view.namespace) and not is_placeholder(call.namespace or ""):
@@ -134,7 +134,7 @@ class _StepConverter:
         verb, database, server_id = call.verb, Database(call["db"]), call["id"]
         self._prose = call.prose or self._prose
         below = next((later.prose for later in self._section.calls if later.line > call.line), "")
-        servers = SERVER.finditer(" ".join([*call.output, below])) if self._kicks else ()
+        servers = SERVER_LINE_PATTERN.finditer(" ".join([*call.output, below])) if self._kicks else ()
         # The output shows more than just the departing member.
         shows_several_servers = len({match[1] for match in servers if int(match[3]) == database.raft_port}) > 1
         if verb == "healthy" or (

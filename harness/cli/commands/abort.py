@@ -43,6 +43,6 @@ def abort(
         back=back,
         procedure=procedure,
         accept_stall=accept_stall,
-        mend=mend,
+        reconcile=mend,
     )
     print_result(context, result, run_options)

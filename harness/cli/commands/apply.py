@@ -62,7 +62,7 @@ def _apply(
     context: click.Context, request: PlanRequest, plan: Plan | None = None, *, unattended: bool, **_: object
 ) -> None:
     parsed_options = RunOptions.from_context(context)
-    source = ClusterSource.from_context(context, changes=True)
+    source = ClusterSource.from_context(context, modifies_cluster=True)
     if plan is not None and plan.lab is not None:
         source = replace(source, releases=plan.lab)
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")

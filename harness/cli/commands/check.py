@@ -118,8 +118,8 @@ def _check(
         rehearsal_summary = f"rehearsed: {checks[-1].seen}"
     can_proceed = all(result.verdict != REFUSED for result in checks)
     digest = f"plan {current_plan.digest}" if isinstance(current_plan, Plan) else "no plan"
-    caveat = " if every server's storage is healthy" if storage.storage_not_asked.detect(snapshot.view) else ""
-    if between.not_understood.detect(snapshot.view):
+    caveat = " if every server's storage is healthy" if storage.detect_unqueried_storage.detect(snapshot.view) else ""
+    if between.detect_unrecognized_input.detect(snapshot.view):
         caveat += f"{' and' * bool(caveat)} if the unrecognized input line is harmless"
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"
     ids = {
@@ -174,7 +174,7 @@ def _check_receipt(plan: Plan, path: Path, min_coverage: str | None) -> Check:
             min_coverage or receipt.ALL,
             every_fault=min_coverage is not None,
             read=read_receipt,
-            say=print_message,
+            notify=print_message,
         )
     except OvnswapError as error:
         return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)

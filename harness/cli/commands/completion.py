@@ -9,7 +9,7 @@ import click
 from click.shell_completion import ShellComplete, get_completion_class
 
 SHELLS = ("bash", "zsh", "fish")
-VARIABLE = "_OVNSWAP_COMPLETE"
+COMPLETION_VARIABLE = "_OVNSWAP_COMPLETE"
 """The environment variable that requests completions from click."""
 NO_FILES, FILES = 4, 0
 """The directives printed after the completions, which tell kubectl whether to complete file names."""
@@ -28,13 +28,13 @@ def completion(context: click.Context, shell: str) -> None:
     """
     completion_class = get_completion_class(shell)
     assert completion_class is not None, "click supports every shell in SHELLS"
-    click.echo(completion_class(context.find_root().command, {}, "ovnswap", VARIABLE).source())
+    click.echo(completion_class(context.find_root().command, {}, "ovnswap", COMPLETION_VARIABLE).source())
 
 
 def complete_for_kubectl(cli: click.Command) -> NoReturn:
     """Handle ``kubectl_complete-ovnswap WORD... PREFIX``, which kubectl calls to complete ``kubectl ovnswap``."""
     *arguments, prefix = sys.argv[1:] or [""]
-    items = ShellComplete(cli, {}, "ovnswap", VARIABLE).get_completions(arguments, prefix)
+    items = ShellComplete(cli, {}, "ovnswap", COMPLETION_VARIABLE).get_completions(arguments, prefix)
     plain = [item for item in items if item.type == "plain"]
     for item in plain:
         click.echo(f"{item.value}\t{item.help}" if item.help else item.value)

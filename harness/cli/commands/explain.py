@@ -23,23 +23,23 @@ from harness.util.shipped import document_sections
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The documentation of one ID. ``cause``, ``look`` and ``mend`` are complete sentences.
+    """The documentation of one ID. ``cause``, ``diagnosis`` and ``remediation`` are complete sentences.
 
     Attributes:
-        forbids: Whether the finding blocks plans.
+        blocks_plans: Whether the finding blocks plans.
         title: A short summary.
         cause: Why the finding occurs.
-        look: How to diagnose it manually.
-        mend: How to fix it.
+        diagnosis: How to diagnose it manually.
+        remediation: How to fix it.
         sources: References to public documentation or source files.
     """
 
     id: str
-    forbids: bool
+    blocks_plans: bool
     title: str
     cause: str
-    look: str
-    mend: str
+    diagnosis: str
+    remediation: str
     sources: tuple[str, ...]
 
 
@@ -59,7 +59,9 @@ def explanations() -> tuple[Explanation, ...]:
 
 
 def _short_explanation(name: str, title: str, remediation: str = "", *sources: str) -> Explanation:
-    return Explanation(id=name, title=title, forbids=False, cause="", look="", mend=remediation, sources=sources)
+    return Explanation(
+        id=name, title=title, blocks_plans=False, cause="", diagnosis="", remediation=remediation, sources=sources
+    )
 
 
 def other_explanations() -> list[Explanation]:
@@ -108,8 +110,8 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
         entries = list(explanations()) if name is None else [find_explanation(name)]
     if form == "json":
         items = [
-            {"id": item.id, "title": item.title, "forbidsChanges": item.forbids}
-            | {"cause": item.cause, "look": item.look, "mend": item.mend, "sources": item.sources}
+            {"id": item.id, "title": item.title, "forbidsChanges": item.blocks_plans}
+            | {"cause": item.cause, "look": item.diagnosis, "mend": item.remediation, "sources": item.sources}
             for item in entries
         ]
         write(data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
@@ -137,9 +139,13 @@ def format_explanation(entry: Explanation) -> list[str]:
     """Format one explanation as wrapped paragraphs."""
     lines = wrap_text(entry.title, f"{entry.id}: ", "  ")
     if entry.cause:
-        blocks = "yes (only a plan that fixes it is allowed)" if entry.forbids else "no (this is a warning)"
+        blocks = "yes (only a plan that fixes it is allowed)" if entry.blocks_plans else "no (this is a warning)"
         lines.append(f"Blocks changes: {blocks}")
-    for title, paragraph in (("Cause", entry.cause), ("Diagnosis", entry.look), ("Remediation", entry.mend)):
+    for title, paragraph in (
+        ("Cause", entry.cause),
+        ("Diagnosis", entry.diagnosis),
+        ("Remediation", entry.remediation),
+    ):
         lines += ["", title, *_format_paragraph(paragraph)] if paragraph else []
     return [*lines, *(["", "References", *(f"  {source}" for source in entry.sources)] if entry.sources else [])]
 

@@ -15,7 +15,7 @@ import click
 from harness.addons.gate import comparison as compare
 from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, PROFILES
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult
@@ -32,7 +32,7 @@ from harness.addons.gate.report.page import gate_page
 from harness.addons.gate.report.text import format_gate_report, gate_data, overall_verdict
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.gate.subject import (
-    VERBS,
+    OPERATIONS_BY_PROCEDURE,
     Subject,
     built_in_subjects,
     match_built_in_procedures,
@@ -131,9 +131,9 @@ class GateOptions(OptionGroup):
             kubernetes=self.kubernetes, kube_ovn=self.kube_ovn, ovs=self.ovs, time_scale=self.time_scale
         )
 
-    def budget(self, usual: str = "all") -> float | None:
-        """Return ``--time-budget`` in seconds, or None if it is ``all``. Use ``usual`` if the option is not set."""
-        value = self.time_budget or usual
+    def budget_seconds(self, default: str = "all") -> float | None:
+        """Return ``--time-budget`` in seconds, or None if it is ``all``. Use ``default`` if the option is not set."""
+        value = self.time_budget or default
         return None if value == "all" else parse_duration(value)
 
     def reject_options(self, mode: str, *names: str) -> None:
@@ -297,7 +297,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     profiles = tuple(
         {
             selected_versions(options.cluster, row): 0
-            for row in (PROFILES if uses_original_releases else CURRENT_PROFILES)
+            for row in (VERSION_PROFILES if uses_original_releases else CURRENT_PROFILES)
         }
     )
     options = replace(
@@ -313,12 +313,14 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     directory = options.corpus or corpus_stage.find_default_corpus()
     settings = GateSettings(
         # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
-        budget=options.budget(DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET),
+        budget=options.budget_seconds(
+            DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET
+        ),
         runs=options.runs,
         jobs=options.jobs or os.cpu_count() or 1,
         profiles=profiles,
         corpus=corpus_stage.load_corpus(directory) if directory is not None else (),
-        replays=options.replays,
+        max_real_replays=options.replays,
         time_scale=options.time_scale,
         strict=options.strict,
     )
@@ -334,11 +336,11 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     )
     if baseline is not None and baseline.rejected is not None:
         raise BadInput(
-            f"cannot compare with {options.base}", why=baseline.rejected.only_read, todo="use another --against"
+            f"cannot compare with {options.base}", why=baseline.rejected.not_run_reason, todo="use another --against"
         )
     results: list[GateResult] = []
     with stop_on_signals() as stop:
-        settings = replace(settings, stopped=stop)
+        settings = replace(settings, should_stop=stop)
         for gate_input in inputs:
             results += gate_input.run_gate(
                 settings if user_cluster or options.kube_ovn else gate_input.with_mentioned_release(settings)
@@ -348,7 +350,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         if baseline is not None and not stop.signal_received:
             _compare_with_baseline(results, baseline, settings)
     for result in results:
-        result.at_least = options.at_least
+        result.min_coverage = options.at_least
     _write_reports(results, [], options)
     write(
         _format_results(results, [], options.form, details=options.details), options.path, folds=options.form == "text"
@@ -410,7 +412,7 @@ class _GateInput:
                         raise self.parse_error from None
                     raise error if is_program(self.program.file) else self.parse_error from error
             else:
-                always_refuses = {failure.verdict for failure in program_run.stories} == {
+                always_refuses = {failure.verdict for failure in program_run.failures} == {
                     Verdict.REFUSED
                     # The lab is healthy, so a program that only ever refuses to run has not been tested.
                 }
@@ -425,7 +427,7 @@ class _GateInput:
                     raise
                 no_runs = judge.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
                 findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
-                results.append(replace(no_runs, findings=findings, only_read=str(error)))
+                results.append(replace(no_runs, findings=findings, not_run_reason=str(error)))
         return results
 
 
@@ -453,7 +455,7 @@ def _load_input(name: str, options: GateOptions, user_cluster: ClusterSpec | Non
         if has_no_commands or not (is_executable or needs_execution):
             raise
         parse_error = error
-    is_executable = is_executable or any(subject.typed for subject in subjects)
+    is_executable = is_executable or any(subject.runs_in_lab for subject in subjects)
     data, arguments = read_file(name) if parse_error or is_executable else b"", options.arguments
     if options.sandbox and (parse_error or is_executable) and (reason := programs.unavailable_reason()):
         raise BadInput(
@@ -470,7 +472,7 @@ def _load_input(name: str, options: GateOptions, user_cluster: ClusterSpec | Non
     if options.node and not arguments and re.search(rb"\$\{?1\b", data):
         arguments = (options.node,)
     program = Subject.program(name, data, _program_lab(options, user_cluster), arguments)
-    return _GateInput(subjects, replace(program, froms=options.froms), parse_error=parse_error)
+    return _GateInput(subjects, replace(program, cluster_files=options.froms), parse_error=parse_error)
 
 
 def _program_lab(options: GateOptions, user_cluster: ClusterSpec | None) -> ClusterSpec:
@@ -492,7 +494,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
     spec, arguments, budget = (
         _program_lab(options, _lab_from_cluster_files(options)),
         options.arguments,
-        options.budget(),
+        options.budget_seconds(),
     )
     results: dict[str, as_is.ScriptResults] = {}
     for name in subjects:
@@ -522,7 +524,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     from harness.cli.controller_gate import run_controller_gate
 
     controller = Controller(command, Path.cwd(), gate_options.manifests and gate_options.manifests.absolute())
-    budget, spec = gate_options.budget(), _program_lab(gate_options, _lab_from_cluster_files(gate_options))
+    budget, spec = gate_options.budget_seconds(), _program_lab(gate_options, _lab_from_cluster_files(gate_options))
     option_values = [
         (name, getattr(gate_options, name))
         for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs")
@@ -608,7 +610,7 @@ def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
     if is_python_procedure(text) and not Path(text).exists():
         return [subject_from_function(PythonProcedure.from_argument(text), verb, sizes, base, cluster_files)]
     check_not_file_reference(text)
-    data = read_bytes(text, f", or name a built-in procedure: {', '.join(VERBS)}")
+    data = read_bytes(text, f", or name a built-in procedure: {', '.join(OPERATIONS_BY_PROCEDURE)}")
     if is_saved_plan(data):
         with parsing_file(text):
             plan = load(plan_as_json(TextFiles().read(text, "")), text)
@@ -623,9 +625,9 @@ def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
         return subjects_from_file(data, text, options.node, options.verb or "", sizes, base, cluster_files)
 
 
-def run_mutation_tests(subjects: Sequence[str], asked: GateOptions, settings: GateSettings) -> ExitCode:
+def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:
     """Implement ``--mutants``: measure how many injected bugs the gate detects."""
-    if asked.base is not None or asked.at_least or asked.form not in ("text", "json"):
+    if options.base is not None or options.at_least or options.form not in ("text", "json"):
         raise BadInput(
             "--mutants does not support --against, --at-least, or formats other than text and json",
             todo="remove those options",
@@ -633,26 +635,26 @@ def run_mutation_tests(subjects: Sequence[str], asked: GateOptions, settings: Ga
     chosen, scores = list[Subject](), list[scoring.MutationScore]()
     for text in subjects:  # If a program can run here, its mutants are executed instead of analyzed.
         if not is_program(text) or is_saved_plan(read_bytes(text)):
-            chosen += _load_subjects(text, asked)
+            chosen += _load_subjects(text, options)
         elif reason := programs.unavailable_reason(text) or programs.find_placeholder(read_file(text)):
             print_message(f"note: {text} is only analyzed, not run: {reason}")
-            chosen += _load_subjects(text, asked)
+            chosen += _load_subjects(text, options)
         else:
-            chosen.append(Subject.program(text, read_file(text), _program_lab(asked, None), asked.arguments))
+            chosen.append(Subject.program(text, read_file(text), _program_lab(options, None), options.arguments))
     with stop_on_signals() as stop:
         for subject in chosen:
             scores.append(_score_mutants(subject, settings, stop))
             if stop.signal_received:
                 break
     write(
-        data.dump(mutants_data(scores)) if asked.form == "json" else "\n".join(format_mutation_scores(scores)),
-        asked.path,
+        data.dump(mutants_data(scores)) if options.form == "json" else "\n".join(format_mutation_scores(scores)),
+        options.path,
     )
     if stop.signal_received:
         return ExitCode.INTERRUPTED
-    if any(score.percent < scoring.MIN_SCORE_PERCENT for score in scores if not score.few):
+    if any(score.percent < scoring.MIN_SCORE_PERCENT for score in scores if not score.has_too_few_mutants):
         return ExitCode.FAILED
-    return ExitCode.INCONCLUSIVE if any(score.few for score in scores) else ExitCode.OK
+    return ExitCode.INCONCLUSIVE if any(score.has_too_few_mutants for score in scores) else ExitCode.OK
 
 
 def _score_mutants(subject: Subject, settings: GateSettings, stopped: Callable[[], bool]) -> scoring.MutationScore:
@@ -672,7 +674,7 @@ def _score_mutants(subject: Subject, settings: GateSettings, stopped: Callable[[
         from harness.addons.gate.mutation import scripts as program_mutants
 
         return program_mutants.score_script_mutants(
-            subject, replace(settings, stopped=stopped), report_progress, print_message
+            subject, replace(settings, should_stop=stopped), report_progress, print_message
         )
     return scoring.score_plan_mutants(subject, settings, stopped, report_progress)
 
@@ -697,7 +699,7 @@ def _run_gate(subject: Subject, settings: GateSettings) -> GateResult:
 
         if subject.verb == PlanVerb.RECOVER:  # No step rebuilds the databases, so run a recovery as a program.
             part = runbook.extract_procedure(subject.data, subject.file, subject.verb)
-            subject = replace(subject, procedure=ProcedureName.SCRIPT, data=part, ends=0)
+            subject = replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
         run = plays.gate_program if subject.procedure == ProcedureName.SCRIPT else plays.gate_runbook
         return run(subject, settings, report_progress, print_message)
 

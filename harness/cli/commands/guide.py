@@ -109,7 +109,7 @@ class _Walkthrough:
         check_release(plan, view)
         if plan.refusals:
             first = plan.refusals[0]
-            raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.brief)
+            raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)
         with self._record_progress(plan, view, options) as note:
             for number, step in enumerate(plan.steps, 1):
                 note(number, step)
@@ -131,7 +131,7 @@ class _Walkthrough:
 
         def note(number: int, step: Step) -> None:
             started.append((number, step))
-            lock.step = f"{number}/{len(plan.steps)} {step.title}"
+            lock.set_current_step = f"{number}/{len(plan.steps)} {step.title}"
             if not step.read_only and lock.runs[-1:] != (record,):
                 lock.save_record(record)
 

@@ -12,7 +12,7 @@ from harness.errors import BadInput
 from harness.util.shipped import shipped_path
 
 EXAMPLE_SCENARIOS = ("test_replace.py", "test_remove_property.py")
-WORKFLOW = ".github/workflows/ovnswap-gate.yaml"
+WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"
 
 
 @click.command(cls=SectionCommand)
@@ -26,7 +26,7 @@ def init(directory: Path) -> None:
         raise BadInput(f"{directory} is not a directory", todo="pass the root directory of your repository")
     files = {
         **{f"scenarios/{name}": shipped_path(f"examples/scenarios/{name}").read_bytes() for name in EXAMPLE_SCENARIOS},
-        WORKFLOW: shipped_path("ci/github/gate.yaml").read_bytes(),
+        WORKFLOW_PATH: shipped_path("ci/github/gate.yaml").read_bytes(),
         "ci/gate.sh": shipped_path("ci/gate.sh").read_bytes(),
     }
     for name, text in files.items():
@@ -44,4 +44,4 @@ def init(directory: Path) -> None:
         else:
             click.echo(f"written: {path}")
     click.echo("next: pytest scenarios/   (requires: pip install pytest hypothesis)")
-    click.echo(f"      put your runbooks and procedures in runbooks/, and set OVNSWAP in {WORKFLOW}")
+    click.echo(f"      put your runbooks and procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")

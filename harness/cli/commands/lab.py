@@ -125,7 +125,7 @@ def lab(
         from harness.cli.inputs.lab_spec import build_lab_spec
         from harness.cli.options.run import reconstruct_command
         from harness.cluster.spec import TODAY
-    source = ClusterSource.from_context(context, changes=True)
+    source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
         raise BadInput(
             f"ovnswap lab does not support the {source.backend} backend", todo="use --backend sim or --backend ovsdb"
@@ -274,12 +274,12 @@ def _run_practice_session(
         from harness.addons.lab import practice_report as verdict
         from harness.addons.lab import workspace as surroundings
         from harness.addons.lab.protocols import LabCluster
-        from harness.addons.lab.server.app import NAME, ApiServer
+        from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
         from harness.report.page import render
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     practice.prepare(lab)
     with closing(ApiServer(lab, speed)) as server, surroundings.state_directory(server) as folder:
-        session = server.call_between_requests(lambda: practice.Practice(lab, server.clock))
+        session = server.call_between_requests(lambda: practice.PracticeSession(lab, server.clock))
         server.lab_endpoints |= {
             "status": session.status,
             "fault": session.inject_fault,
@@ -289,9 +289,9 @@ def _run_practice_session(
             server.call_between_requests(lambda: session.schedule_game_day_fault(game_day))
         print_message(f"on: {description}; the lab is removed when you exit")
         # Point nested ovnswap commands at the lab, overriding any outer cluster. An empty value means unset.
-        variables = {"BACKEND": "kube", "CONTEXT": NAME, "KUBECONFIG": "", "NAMESPACE": ""}
-        variables["ALLOW_CLUSTER"] = server.identity()
-        environment = surroundings.environment(folder, speed, os.environ)
+        variables = {"BACKEND": "kube", "CONTEXT": KUBECONFIG_NAME, "KUBECONFIG": "", "NAMESPACE": ""}
+        variables["ALLOW_CLUSTER"] = server.cluster_uid()
+        environment = surroundings.build_environment(folder, speed, os.environ)
         environment |= {f"OVNSWAP_{name}": value for name, value in variables.items()}
         code = _run(command or _shell_command(folder, environment), environment)
         command_lines = [
@@ -301,9 +301,9 @@ def _run_practice_session(
         changes = server.call_between_requests(lambda: bool(server.requests or lab.fired()))
         server.close()
         result = session.end()
-        if server.unknown:
+        if server.unsupported_requests:
             print_message("note: the lab could not run the following:")
-        for request in server.unknown:
+        for request in server.unsupported_requests:
             print_message(f"  {request}")
     if changes or not command:
         for text in verdict.summary_lines(result, command_lines, verdict.client_changes(server.requests)):

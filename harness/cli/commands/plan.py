@@ -101,7 +101,7 @@ def _plan(
     elif form != FORMATS[0]:
         print_assumptions(snapshot)
         for check in new_plan.refusals:
-            print_message(f"refused: {check.id}: {check.seen} ({check.why}) -> {check.brief}")
+            print_message(f"refused: {check.id}: {check.seen} ({check.why}) -> {check.one_line_fix}")
     if new_plan.refusals:
         context.exit(ExitCode.REFUSED)
 

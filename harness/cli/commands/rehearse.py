@@ -30,9 +30,9 @@ from harness.cli.options.common import (
     combine_options,
     details_option,
     files_argument,
+    help_section,
     output_options,
     run_options,
-    section,
 )
 from harness.cli.options.run import reconstruct_command
 from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_request, add_verbs
@@ -49,7 +49,7 @@ from harness.rehearsal import receipt, single_run
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.faults.catalogue import FAULTS, ROLES
+from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.report import json_data as data
@@ -116,7 +116,7 @@ _options = combine_options(
         help="Maximum number of runs, spread across all injection points.",
     ),
     click.option("--faults", metavar="A,B", help=f"Inject only these fault types. Choices: {', '.join(FAULTS)}."),
-    section(
+    help_section(
         ADVANCED_SECTION,
         aliased_option(
             "--partial-heal",
@@ -147,7 +147,7 @@ _options = combine_options(
         ),
         click.option(
             "--pairs",
-            type=click.Choice(fault_plans.PAIRS),
+            type=click.Choice(fault_plans.PAIR_STRATEGIES),
             help="Inject two faults per run. covering: a pairwise sample. all: every pair (millions of runs).",
         ),
         click.option(
@@ -218,9 +218,12 @@ def saved(
 
 def _report_receipt(loaded: receipt.Receipt, min_coverage: str | None) -> ExitCode:
     """Implement ``--check``: print whether a saved rehearsal result is sufficient, and return the exit code."""
-    if reason := loaded.shortfall(min_coverage or receipt.ALL, every_fault=min_coverage is not None):
+    if reason := loaded.insufficiency_reason(min_coverage or receipt.ALL, every_fault=min_coverage is not None):
         write(
-            f"rejected: {receipt.coverage(loaded)}" if loaded.verdict == "passed" else receipt.summarize(loaded), None
+            f"rejected: {receipt.describe_coverage(loaded)}"
+            if loaded.verdict == "passed"
+            else receipt.summarize(loaded),
+            None,
         )
         print_message(f"ovnswap: the receipt is not sufficient: {reason} -> {rehearsal_advice(loaded)}")
         return ExitCode.FAILED
@@ -256,7 +259,7 @@ def _rehearse(
         from harness.cli.inputs.runbooks import select_procedure_and_lab
 
         change, spec, is_inferred = select_procedure_and_lab(
-            context, runbook, spec, theirs=bool(source.files), once=options.is_one_run
+            context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
         )
     assert change is not None, "the request comes from the command line or from the runbook"
     planned_faults = _resolve_role_aliases(planned, spec)
@@ -270,7 +273,7 @@ def _rehearse(
         source.options.node_ips,
         *selection,
         is_inferred,
-        typed=reconstruct_command(context),
+        command_line=reconstruct_command(context),
     )
     description = (
         source.describe() if not is_inferred else f"{source.backend} (lab) modeled on the cluster that {file} describes"
@@ -288,17 +291,17 @@ def _rehearse(
     request = RehearsalRequest(
         case=case,
         words=replay_arguments,
-        where=description,
+        lab_description=description,
         backend=source.backend,
-        troubles=tuple(faults),
-        named=bool(options.faults),
+        faults=tuple(faults),
+        has_explicit_faults=bool(options.faults),
         plan=plan,
         runs=options.runs,
         budget=budget,
         jobs=options.jobs,
         schedules=options.schedules,
         pairs=options.pairs or "",
-        began=context.meta.get(START_TIME_KEY, time.monotonic()),
+        started_at=context.meta.get(START_TIME_KEY, time.monotonic()),
     )
     try:
         context.exit(rehearsing.run(request, options))
@@ -323,7 +326,7 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
     keeps the older default releases, so that it reproduces the same run. This applies to plans without recorded
     releases, the ``text`` of an exported plan, ``--seed``, ``--replay-schedule`` and ``--at``.
     """
-    source = copy_to_lab(ClusterSource.from_context(context, changes=True))
+    source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
     if plan is not None:
         return replace(source, releases=plan.lab or source.releases)
     uses_original_releases = source.options.seed is not None or options.hits or options.tape_text or is_export(text)
@@ -437,11 +440,11 @@ def _run_once(
 
     node_names = case.spec.node_names()
     for fault in case.hits:
-        if fault.node and fault.node not in (*node_names, *ROLES):
+        if fault.node and fault.node not in (*node_names, *NODE_ROLES):
             aliases = {role: alias for alias, role in ROLE_ALIASES.items()}
             todo = (
                 f"choose a node ({', '.join(node_names)}) or a role "
-                f"({', '.join(aliases.get(role, role) for role in ROLES)})"
+                f"({', '.join(aliases.get(role, role) for role in NODE_ROLES)})"
             )
             raise BadInput(f"--at {fault}: node {fault.node} not found", todo=todo)
     try:

@@ -108,14 +108,14 @@ def status(
     context.exit(ExitCode.REFUSED)
 
 
-def _show(snapshot: ClusterSnapshot, form: str | None, path: Path | None) -> StatusReport:
+def _show(snapshot: ClusterSnapshot, output_format: str | None, path: Path | None) -> StatusReport:
     report = build_status_report(snapshot.view, snapshot.files, snapshot.change)
-    if form == "json":
+    if output_format == "json":
         write(data.dump(data.status_data(report, snapshot.words, snapshot.assumptions)), path)
         print_assumptions(snapshot)
         return report
     lines = add_cluster_arguments(
-        "\n".join([*text.status_lines(report, wide=form == "wide"), "", *source_lines(snapshot)])
+        "\n".join([*text.status_lines(report, wide=output_format == "wide"), "", *source_lines(snapshot)])
     ).split("\n")
     if snapshot.age and not text.has_unsafe_verdict(report):
         lines[0] = f"{snapshot.age} ago: {lines[0]}"

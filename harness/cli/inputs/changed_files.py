@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.addons.cmdline.detect import reaches_cluster
-from harness.addons.gate.cluster_matrix import FIRST_LEADS, PROFILES, ClusterVariant
+from harness.addons.gate.cluster_matrix import FIRST_LEADS, VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
@@ -24,7 +24,7 @@ from harness.errors import BadInput, parsing_file
 
 UNREADABLE_DOCUMENTS = (".doc", ".docx", ".odt", ".pdf")
 """Binary formats that may contain a runbook."""
-IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
+IMAGE_EXTENSIONS = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 
 
 def list_affected(changed: Sequence[str], root: Path) -> list[str]:
@@ -63,7 +63,7 @@ def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
     path, content = Path(name), read_bytes(name)
     if path.suffix.lower() in UNREADABLE_DOCUMENTS:
         raise BadInput(f"cannot evaluate {name}", why="the format is not supported", todo="convert it to Markdown")
-    if path.suffix.lower() in IMAGES:
+    if path.suffix.lower() in IMAGE_EXTENSIONS:
         return _report_skipped(name, "it is an image")
     if is_saved_plan(content) or _is_damaged_plan(path, content):
         return [name]
@@ -79,7 +79,7 @@ def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
     try:
         with parsing_file(name):
             runbook.read_runbook(
-                content, name, Subject.view(ClusterVariant(3, FIRST_LEADS, False, PROFILES[0])), lab=True
+                content, name, Subject.view(ClusterVariant(3, FIRST_LEADS, False, VERSION_PROFILES[0])), lab=True
             )
     except NotARunbook:
         if not _calls_cluster_commands(path, content):

@@ -34,7 +34,12 @@ OVSDB_OPTIONS = ("time_scale",)
 
 NO_SEED_DESCRIPTION = "default timing (no --seed)"
 
-FLAGS = {"froms": "--from", "status_files": "--status", "kube_context": "--context", "begin": "--initial-fault"}
+FLAGS_BY_PARAMETER = {
+    "froms": "--from",
+    "status_files": "--status",
+    "kube_context": "--context",
+    "begin": "--initial-fault",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +56,14 @@ class ClusterSource:
     """The lab's releases, unless options or files override them."""
 
     @classmethod
-    def from_context(cls, context: click.Context, *, changes: bool = False, pipes: bool = False) -> ClusterSource:
+    def from_context(
+        cls, context: click.Context, *, modifies_cluster: bool = False, pipes: bool = False
+    ) -> ClusterSource:
         """Determine the source from the command's options. Raises :class:`BadInput` if they conflict.
 
         Args:
-            changes: Whether the command modifies the cluster. If so, files can serve only as the model for a lab.
-            pipes: Whether to read the cluster from stdin if no other source is specified.
+            modifies_cluster: Whether the command modifies the cluster. If so, files can serve only as the model for a
+            lab. pipes: Whether to read the cluster from stdin if no other source is specified.
         """
         options = ClusterOptions.from_params(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
@@ -68,9 +75,9 @@ class ClusterSource:
         files = tuple(path for argument in (*options.froms, *options.files) for path in _files_in(argument))
         options, backend = replace(options, froms=files), options.backend
         text = [name for name in TEXT_OPTIONS if getattr(options, name) and name != "namespace"]
-        if changes and files:
+        if modifies_cluster and files:
             text = [name for name in text if name not in ("froms", "node_ips")]
-        cluster_flags = [name for name in cluster.OPTIONS if name in specified]
+        cluster_flags = [name for name in cluster.KUBECONFIG_PARAMETERS if name in specified]
         if (
             cluster_flags
             and not specified & {"backend", *LAB_OPTIONS, *text}
@@ -90,16 +97,16 @@ class ClusterSource:
             else:
                 problem = f"{_flag_for_parameter(text[0])} and --backend {backend} cannot be combined"
                 raise BadInput(problem, todo="specify either input files or a backend")
-        if changes and text == ["node_ips"]:
+        if modifies_cluster and text == ["node_ips"]:
             raise BadInput("--node-ips has no effect without --from", todo="remove the option, or add --from FILE")
-        if changes and text:
+        if modifies_cluster and text:
             todo = "use --backend sim, ovsdb or kube, or pass the output to ovnswap plan"
             raise BadInput("this command needs a cluster or a lab, not saved kubectl output", todo=todo)
         unnamed = backend is None and not is_lab and not text and not files
         if backend is None and not text:
             backend = DEFAULT_BACKEND
         _check_compatible(
-            specified - {"froms", "node_ips", "namespace"} if changes and files else specified, backend, text
+            specified - {"froms", "node_ips", "namespace"} if modifies_cluster and files else specified, backend, text
         )
         source = cls(options, backend, files, unnamed)
         same_cluster.set_current_cluster(source._selection_arguments(specified))
@@ -125,7 +132,9 @@ class ClusterSource:
         files = ["FILE" if path == "-" else path for path in paths]
         text = [*given("node_ips", "namespace", "kubernetes", "kube_ovn"), *files]
         if self.backend is None:
-            return replace(same_cluster.real_cluster_arguments(ClusterOptions(kube_context="NAME")), looks=text)
+            return replace(
+                same_cluster.real_cluster_arguments(ClusterOptions(kube_context="NAME")), for_read_commands=text
+            )
         backend = [] if self.backend == DEFAULT_BACKEND else ["--backend", self.backend]
         lab = [*backend, *given(*LAB_OPTIONS), *text]
         return same_cluster.ClusterArguments(text if files else lab, lab)
@@ -135,14 +144,14 @@ class ClusterSource:
         if self.unnamed:
             raise self.missing_cluster_error("no cluster specified")
 
-    def missing_cluster_error(self, seen: str) -> BadInput:
+    def missing_cluster_error(self, problem: str) -> BadInput:
         """Return an error that explains how to specify a cluster."""
         by_file, by_context = self._commands_for_user_cluster()
         todo = (
             f"pass a cluster file (see ovnswap collect -h): {by_file}; or connect directly: {by_context}; "
             "or use --backend sim for a simulated cluster"
         )
-        return BadInput(seen, todo=todo)
+        return BadInput(problem, todo=todo)
 
     def _commands_for_user_cluster(self) -> tuple[str, str]:
         """Return two variants of the current command for the user's own cluster: by file and by kubeconfig context."""
@@ -233,7 +242,7 @@ class ClusterSource:
 
 
 def _flag_for_parameter(name: str) -> str:
-    return FLAGS.get(name, "--" + name.replace("_", "-"))
+    return FLAGS_BY_PARAMETER.get(name, "--" + name.replace("_", "-"))
 
 
 def _files_in(path: str) -> list[str]:
@@ -251,11 +260,15 @@ def _check_compatible(specified: set[str], backend: str | None, text: Sequence[s
                 todo=f"add {_flag_for_parameter(name)} FILE with the output of: {command}",
             )
     if backend is None:
-        unsupported = [*LAB_OPTIONS, *cluster.OPTIONS]
+        unsupported = [*LAB_OPTIONS, *cluster.KUBECONFIG_PARAMETERS]
     elif backend in executors.CLUSTER_BACKENDS:
         unsupported = [*(name for name in TEXT_OPTIONS if name != "namespace"), *LAB_OPTIONS, "kubernetes", "kube_ovn"]
     else:
-        unsupported = [*TEXT_OPTIONS, *(OVSDB_OPTIONS if backend == "sim" else SIM_OPTIONS), *cluster.OPTIONS]
+        unsupported = [
+            *TEXT_OPTIONS,
+            *(OVSDB_OPTIONS if backend == "sim" else SIM_OPTIONS),
+            *cluster.KUBECONFIG_PARAMETERS,
+        ]
     source = "input files" if backend is None else f"--backend {backend}"
     for name in unsupported:
         if name in specified:

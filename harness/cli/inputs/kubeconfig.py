@@ -18,14 +18,16 @@ from harness.util.signals import block_signals
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
 
-OPTIONS = ("kube_context", "allow_cluster", "kubeconfig")
+KUBECONFIG_PARAMETERS = ("kube_context", "allow_cluster", "kubeconfig")
 
 
 @contextmanager
 def open_cluster(
-    options: ClusterOptions, *, backups: Path | None = None, changes: bool = False
+    options: ClusterOptions, *, backups: Path | None = None, modifies_cluster: bool = False
 ) -> Iterator[KubernetesExecutor]:
-    """Connect to the cluster that ``options`` select. ``changes`` allows the executor to create short-lived pods."""
+    """Connect to the cluster that ``options`` select. ``modifies_cluster`` allows the executor to create short-lived
+    pods.
+    """
     load_backend()
     same_cluster.set_current_cluster(same_cluster.real_cluster_arguments(options))
     executor = kube.connect(
@@ -34,7 +36,7 @@ def open_cluster(
         options.allow_cluster,
         namespace=options.namespace,
         backups=backups,
-        may_create_pods=changes,
+        may_create_pods=modifies_cluster,
     )
     try:
         yield executor
@@ -57,7 +59,7 @@ def cluster_ref(options: ClusterOptions) -> ClusterRef:
         def connect(
             self, *, backups: Path | None = None, changes: bool = False
         ) -> AbstractContextManager[KubernetesExecutor]:
-            return open_cluster(options, backups=backups, changes=changes)
+            return open_cluster(options, backups=backups, modifies_cluster=changes)
 
     context, uid = options.kube_context or "", options.allow_cluster or ""
     return CommandLineCluster(context, uid, options.kubeconfig, options.namespace)

@@ -32,9 +32,9 @@ def read_bytes(name: str, alternative: str = "") -> bytes:
     return content
 
 
-def read_file(name: str, instead: str = "") -> bytes:
+def read_file(name: str, alternative: str = "") -> bytes:
     """Return the content of a runbook. Raise :class:`BadInput` if the file is unreadable or is a saved plan."""
-    content = read_bytes(name, instead)
+    content = read_bytes(name, alternative)
     if is_saved_plan(content):
         raise BadInput(
             f"{name} is a saved plan, not a runbook", todo=f"ovnswap gate {name}, or ovnswap rehearse {name}"

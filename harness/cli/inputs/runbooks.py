@@ -35,88 +35,111 @@ class SelectedRunbook:
     name: str
     node: str
     verb: str
-    theirs: bool = False
+    uses_user_cluster: bool = False
     """Whether the lab copies the user's cluster, so that the runbook's server IDs are valid in it."""
-    once: bool = False
+    is_single_run: bool = False
     """Whether only one run was requested. It gives no overall verdict, so the runbook's end may be left unsimulated."""
     plan: Plan | None = None
     """The plan, if the file is a saved plan that is to be applied to another node."""
 
 
 def lab_for_runbook(
-    context: click.Context, asked: ClusterSpec, written: runbook.InferredCluster, node: str
+    context: click.Context, requested_spec: ClusterSpec, inferred_cluster: runbook.InferredCluster, node: str
 ) -> ClusterSpec:
-    """Return the lab for a runbook procedure. By default, it is ``written``, the cluster that the runbook describes.
+    """Return the lab for a runbook procedure. By default, it is ``inferred_cluster``, the cluster that the runbook
+    describes.
 
-    ``asked`` is the lab that the command-line options specify. It is used instead if the user set the number of members
-    or spares, or chose a ``node`` that the runbook's cluster lacks.
+    ``requested_spec`` is the lab that the command-line options specify. It is used instead if the user set the number
+    of members or spares, or chose a ``node`` that the runbook's cluster lacks.
     """
     sources = {context.get_parameter_source(option) for option in ("members", "spares")}
     has_size_option = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
-    inferred = written.spec
+    inferred = inferred_cluster.spec
     if has_size_option or (node and node not in inferred.node_names()):
-        return with_installation_settings(inferred, asked)
-    return replace(inferred, versions=asked.versions, time_scale=asked.time_scale, begin=asked.begin)
+        return with_installation_settings(inferred, requested_spec)
+    return replace(
+        inferred, versions=requested_spec.versions, time_scale=requested_spec.time_scale, begin=requested_spec.begin
+    )
 
 
 def select_procedure_and_lab(
-    context: click.Context, book: SelectedRunbook, asked: ClusterSpec, *, theirs: bool, once: bool
+    context: click.Context,
+    selected: SelectedRunbook,
+    requested_spec: ClusterSpec,
+    *,
+    uses_user_cluster: bool,
+    is_single_run: bool,
 ) -> tuple[PlanRequest, ClusterSpec, bool | None]:
     """Return the procedure, its lab, and whether that lab is the cluster that the runbook describes.
 
     The last value is None if the lab copies the user's cluster or ``ovnswap plan`` wrote the file.
     """
-    book = replace(book, theirs=theirs, once=once)
-    with parsing_file(book.name):
-        inferred = [] if theirs or book.plan else runbook.infer_clusters(book.content, book.name, book.verb)
-        target = next((target for target in inferred if book.verb in ("", target.verb)), None)
+    selected = replace(selected, uses_user_cluster=uses_user_cluster, is_single_run=is_single_run)
+    with parsing_file(selected.name):
+        inferred = (
+            []
+            if uses_user_cluster or selected.plan
+            else runbook.infer_clusters(selected.content, selected.name, selected.verb)
+        )
+        target = next((target for target in inferred if selected.verb in ("", target.verb)), None)
         if target is None:
-            return bind_to_lab(book, asked), asked, None
-        spec = lab_for_runbook(context, asked, target, book.node)
-        return bind_to_lab(book, spec), spec, bool(spec.nodes)
+            return bind_to_lab(selected, requested_spec), requested_spec, None
+        spec = lab_for_runbook(context, requested_spec, target, selected.node)
+        return bind_to_lab(selected, spec), spec, bool(spec.nodes)
 
 
-def bind_to_lab(book: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
+def bind_to_lab(selected: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
     """Bind the runbook's procedure to the nodes of the lab ``spec``. Raises :class:`BadInput` if they do not match."""
     with closing(open_lab(Case(PlanRequest(ProcedureName.RUNBOOK, PlanVerb.REMOVE, ""), spec))) as lab:
         view = lab.view()
-    saved = (replace(book.plan, bound=None), ()) if book.plan else runbook.read_saved_plan(book.content, book.name)
+    saved = (
+        (replace(selected.plan, bound=None), ())
+        if selected.plan
+        else runbook.read_saved_plan(selected.content, selected.name)
+    )
     if saved is not None:
         from harness.rehearsal.campaign import check_targets  # Imported lazily because lint does not need rehearsals.
 
         plan = saved[0]
-        if book.verb not in ("", plan.verb):
-            raise _missing_procedure_error(book)
-        if book.node:
-            plan = translate_plan(plan, view, book.node)
+        if selected.verb not in ("", plan.verb):
+            raise _missing_procedure_error(selected)
+        if selected.node:
+            plan = translate_plan(plan, view, selected.node)
         check_targets(plan, view)
-        _check_membership(book.name, plan.verb, lookup.find_node(view, plan.target.node), view)
+        _check_membership(selected.name, plan.verb, lookup.find_node(view, plan.target.node), view)
         return request_for_plan(plan, view)
-    procedures = runbook.read_runbook(book.content, book.name, view, book.node, lab=not book.theirs, verb=book.verb)
-    first = next((procedure for procedure in procedures if book.verb in ("", procedure.verb)), None)
+    procedures = runbook.read_runbook(
+        selected.content, selected.name, view, selected.node, lab=not selected.uses_user_cluster, verb=selected.verb
+    )
+    first = next((procedure for procedure in procedures if selected.verb in ("", procedure.verb)), None)
     if first is None:
-        raise _missing_procedure_error(book)
-    if len(procedures) > 1 and not book.verb:
+        raise _missing_procedure_error(selected)
+    if len(procedures) > 1 and not selected.verb:
         others = " and ".join(
             f"--verb {verb}" for verb in dict.fromkeys(procedure.verb for procedure in procedures[1:])
         )
         print_message(
-            f"note: {book.name} has {len(procedures)} procedures; rehearsing the first ({first.verb}). "
+            f"note: {selected.name} has {len(procedures)} procedures; rehearsing the first ({first.verb}). "
             f"For the rest, use {others}"
         )
-    _check_membership(book.name, first.verb, first.node, view)
+    _check_membership(selected.name, first.verb, first.node, view)
     plan = first.simulated_plan()
-    if first.first_unsimulated_line and not book.once:  # A verdict must not be based on only part of the procedure.
+    if (
+        first.first_unsimulated_line and not selected.is_single_run
+    ):  # A verdict must not be based on only part of the procedure.
         text, why = next(
             (stop.text, stop.why) for stop in first.unsimulated_commands if stop.line == first.first_unsimulated_line
         )
         todo = "to test the steps before this line, use ovnswap gate, or add --no-faults for a single run"
         raise BadInput(
-            f"{book.name}:{first.first_unsimulated_line}: cannot simulate this line: {text[:120]}", why=why, todo=todo
+            f"{selected.name}:{first.first_unsimulated_line}: cannot simulate this line: {text[:120]}",
+            why=why,
+            todo=todo,
         )
     if first.first_unsimulated_line:
         print_message(
-            f"note: line {first.first_unsimulated_line} of {book.name} cannot be simulated, so the run stops before it"
+            f"note: line {first.first_unsimulated_line} of {selected.name} "
+            "cannot be simulated, so the run stops before it"
         )
     return request_for_plan(plan, view)
 

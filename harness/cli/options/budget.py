@@ -7,7 +7,7 @@ import re
 import click
 
 from harness.errors import BadInput, ExitCode
-from harness.rehearsal.receipt import ALL, EXTENTS, FIRST_ROUND
+from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
 
 at_least_option = click.option(
     "--at-least",
@@ -17,12 +17,12 @@ at_least_option = click.option(
 )
 
 
-def apply_min_coverage(code: ExitCode, tried: str, least: str | None) -> ExitCode:
+def apply_min_coverage(code: ExitCode, coverage: str, min_coverage: str | None) -> ExitCode:
     """Return the exit code ``code``, but change OK to INCONCLUSIVE if too few faults were tested.
 
-    ``tried`` is the coverage level that was reached, and ``least`` is the level that ``--at-least`` requires.
+    ``coverage`` is the coverage level that was reached, and ``min_coverage`` is the level that ``--at-least`` requires.
     """
-    is_insufficient = least is not None and EXTENTS.index(tried) < EXTENTS.index(least)
+    is_insufficient = min_coverage is not None and COVERAGE_LEVELS.index(coverage) < COVERAGE_LEVELS.index(min_coverage)
     return ExitCode.INCONCLUSIVE if is_insufficient and code is ExitCode.OK else code
 
 

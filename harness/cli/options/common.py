@@ -18,7 +18,7 @@ from harness.cli.output import AS_YAML
 from harness.cluster.spec import ClusterSpec
 
 Decorator = Callable[[Any], Any]
-DEFAULTS = ClusterSpec()
+DEFAULT_SPEC = ClusterSpec()
 PATH = click.Path(path_type=Path)
 FILE = click.Path(path_type=Path, dir_okay=False)
 DIRECTORY = click.Path(path_type=Path, file_okay=False)
@@ -35,7 +35,7 @@ def combine_options(*options: Decorator) -> Decorator:
     return add
 
 
-def section(title: str, *options: Decorator) -> Decorator:
+def help_section(title: str, *options: Decorator) -> Decorator:
     """Return a decorator that adds ``options`` under the help heading ``title``."""
 
     def add(function: Any) -> Any:
@@ -142,7 +142,7 @@ _lab_options = combine_options(
     shared_option(
         "--time-scale",
         type=click.FloatRange(0.01, 10),
-        default=DEFAULTS.time_scale,
+        default=DEFAULT_SPEC.time_scale,
         show_default=True,
         help="ovsdb: real seconds per cluster second.",
     ),
@@ -168,10 +168,13 @@ kubeconfig_options = combine_options(
 
 def _build_source_options(*, texts: bool, kubeconfig: bool = True) -> Decorator:
     """Declare the options that select a cluster. Those for kubectl output are hidden unless ``texts`` is set."""
-    text = section(PASTED_OUTPUT_SECTION, _text_options(hidden=not texts))
-    real = [section(KUBE_SECTION, kubeconfig_options)] if kubeconfig else []
+    text = help_section(PASTED_OUTPUT_SECTION, _text_options(hidden=not texts))
+    real = [help_section(KUBE_SECTION, kubeconfig_options)] if kubeconfig else []
     return combine_options(
-        section("Cluster selection", from_option, _backend_option), text, *real, section(LAB_SECTION, _lab_options)
+        help_section("Cluster selection", from_option, _backend_option),
+        text,
+        *real,
+        help_section(LAB_SECTION, _lab_options),
     )
 
 
@@ -193,8 +196,8 @@ cluster_options = combine_options(namespace_option, kubeconfig_options)
 """The options that select a real cluster from a kubeconfig."""
 
 
-def file_names(_context: click.Context, _parameter: click.Parameter, beginning: str) -> list[CompletionItem]:
-    return [CompletionItem(beginning, type="file")]
+def file_names(_context: click.Context, _parameter: click.Parameter, prefix: str) -> list[CompletionItem]:
+    return [CompletionItem(prefix, type="file")]
 
 
 files_argument = click.argument("files", metavar="[FILE]...", nargs=-1, shell_complete=file_names)

@@ -16,17 +16,15 @@ DEFAULT_CLUSTER_FILE = "cluster.txt"
 """The file to read if no cluster is specified yet. File arguments follow the node, so they are entered later."""
 
 
-def complete_members(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
+def complete_members(context: click.Context, _parameter: click.Parameter, prefix: str) -> list[str]:
     """Complete the names of nodes that have the ovn-central label or an ovn-central pod."""
-    return [
-        name for name, is_member in _membership_by_node(context).items() if is_member and name.startswith(beginning)
-    ]
+    return [name for name, is_member in _membership_by_node(context).items() if is_member and name.startswith(prefix)]
 
 
-def complete_non_members(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
+def complete_non_members(context: click.Context, _parameter: click.Parameter, prefix: str) -> list[str]:
     """Complete the names of nodes that are not members and could be added."""
     return [
-        name for name, is_member in _membership_by_node(context).items() if not is_member and name.startswith(beginning)
+        name for name, is_member in _membership_by_node(context).items() if not is_member and name.startswith(prefix)
     ]
 
 

@@ -11,7 +11,7 @@ from click.core import ParameterSource
 
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.options.aliases import aliased_option
-from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, output_options, section
+from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
 from harness.operations.settings import RunSettings, new_run_stamp
 from harness.operations.stop_control import StopConditions
@@ -35,7 +35,7 @@ run_output_options = combine_options(
         help="kube: the directory for database backups. Default: next to the journal.",
     ),
     click.option("-y", "--yes", is_flag=True, help="kube: do not ask for confirmation."),
-    section(
+    help_section(
         ADVANCED_SECTION,
         click.option("--journal", type=PATH, metavar="PATH", help="Append the run's journal to this file."),
         click.option(

@@ -47,6 +47,8 @@ class ClusterOptions(OptionGroup):
     kubeconfig: Path | None = None
 
 
-def selected_versions(options: ClusterOptions, known: Versions = EXAMPLE_VERSIONS) -> Versions:
-    """Return ``known`` with the command line's release overrides. Raises :class:`BadInput` if one is invalid."""
-    return override_versions(known, options.kubernetes, options.kube_ovn, options.ovs)
+def selected_versions(options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS) -> Versions:
+    """Return ``base_versions`` with the command line's release overrides. Raises :class:`BadInput` if one is
+    invalid.
+    """
+    return override_versions(base_versions, options.kubernetes, options.kube_ovn, options.ovs)

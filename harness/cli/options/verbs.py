@@ -153,10 +153,10 @@ class ChangeOptions(OptionGroup):
     agents_at_once: int | None = None
 
 
-def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., None]) -> None:
+def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., None]) -> None:
     """Add a subcommand to ``group`` for each operation in :data:`VERBS`, with ``options`` in addition to its own.
 
-    Each subcommand calls ``carry_out`` with the context, the requested change, and all parameters as keyword arguments.
+    Each subcommand calls ``handler`` with the context, the requested change, and all parameters as keyword arguments.
     """
     for name, (help_text, verb_options) in VERBS.items():
 
@@ -184,33 +184,35 @@ def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., N
             )
             batch_size, from_kubernetes = parsed.agents_at_once or 0, parsed.from_kubernetes
             request = replace(request, at_once=batch_size, from_kubernetes=from_kubernetes, mend=parsed.mend)
-            carry_out(context, bind_procedure(request), **context.params)
+            handler(context, bind_procedure(request), **context.params)
 
         for option in (click.pass_context, options, procedure_options, *reversed(verb_options)):
             command = option(command)
         group.command(name, help=help_text)(command)
 
 
-def add_saved_plan_command(group: click.Group, options: Decorator, carry_out: Callable[..., None], words: str) -> None:
-    """Add the subcommand for a saved plan to ``group``, a :class:`PlanGroup`. ``words`` is its help text."""
+def add_saved_plan_command(
+    group: click.Group, options: Decorator, handler: Callable[..., None], description: str
+) -> None:
+    """Add the subcommand for a saved plan to ``group``, a :class:`PlanGroup`. ``description`` is its help text."""
 
     def saved(context: click.Context, /, file: str, **values: object) -> None:
         text = TextFiles().read(file, "plan")
         reject_cluster_file(text, file, f"{group.name} remove|add|replace NODE")
         with parsing_file(display_name(file)):
             plan = load(plan_as_json(text), display_name(file))
-        carry_out(context, replace(PlanRequest.from_plan(plan), saved=plan), plan=plan, **values)
+        handler(context, replace(PlanRequest.from_plan(plan), saved=plan), plan=plan, **values)
 
     command = click.argument("file", metavar="PLAN.json")(options(click.pass_context(saved)))
-    group.command("saved", help=words, hidden=True)(command)
+    group.command("saved", help=description, hidden=True)(command)
 
 
-def adapt_lab_to_request(wanted: PlanRequest | None, spec: ClusterSpec) -> ClusterSpec:
-    """Adapt the lab ``spec`` to the plan request ``wanted``.
+def adapt_lab_to_request(request: PlanRequest | None, spec: ClusterSpec) -> ClusterSpec:
+    """Adapt the lab ``spec`` to the plan request ``request``.
 
     For a restore, the lab takes the identity of the installation that the backup came from. Raises :class:`BadInput` if
     the file is not a backup.
     """
-    if wanted is None or wanted.verb != PlanVerb.RESTORE:
+    if request is None or request.verb != PlanVerb.RESTORE:
         return spec
-    return replace(spec, mac_prefix=read_backup(Path(wanted.node)).identity)
+    return replace(spec, mac_prefix=read_backup(Path(request.node)).installation_id)

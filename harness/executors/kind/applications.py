@@ -19,7 +19,7 @@ from harness.errors import OvnswapError
 from harness.executors.kind import lab_script
 from harness.executors.kind.executor import KindExecutor
 
-LABEL = "ovnswap-application"
+APPLICATION_LABEL = "ovnswap-application"
 PING_INTERVAL = 0.2
 """Seconds between the echo requests that one running pod sends to another."""
 
@@ -103,7 +103,7 @@ def measure_applications(executor: KindExecutor, node: str) -> Iterator[Applicat
         executor.wait(lambda: len(read_replies()) > count, TIMEOUT, "traffic between the pods to resume")
         impact.replies = read_replies()
     finally:
-        _kubectl(f"delete pods -l app={LABEL} --wait=false")
+        _kubectl(f"delete pods -l app={APPLICATION_LABEL} --wait=false")
 
 
 def _start_pod(name: str, node: str, image: str, command: Sequence[str]) -> None:
@@ -116,7 +116,12 @@ def _start_pod(name: str, node: str, image: str, command: Sequence[str]) -> None
         "securityContext": {"capabilities": {"add": ["NET_RAW"]}},
     }
     spec = {"nodeName": node, "terminationGracePeriodSeconds": 1, "containers": [container]}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": LABEL}}, "spec": spec}
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "labels": {"app": APPLICATION_LABEL}},
+        "spec": spec,
+    }
     _kubectl("create --validate=false -f -", stdin=json.dumps(pod))
     _kubectl(f"wait pod/{name} --for=jsonpath={{.status.podIP}} --timeout={TIMEOUT}s")
 

@@ -29,7 +29,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
 from harness.executors.kind import lab_script
-from harness.executors.kind.faults import FAULTS, KindFaults
+from harness.executors.kind.faults import SUPPORTED_FAULTS, KindFaults
 from harness.executors.kind.lab_script import DEFAULT_NAME, INSTALL_VARIABLE, SETUP_TIMEOUT, cluster_name, lab_directory
 from harness.executors.kind.requirements import LAB_SCRIPT, ROOT
 from harness.executors.kube import discovery, pod_exec
@@ -148,7 +148,7 @@ class KindExecutor(KubernetesExecutor):
         api = ApiServerClient(read_kubeconfig(lab_directory() / "kubeconfig", f"kind-{cluster_name()}"))
         uid = str(api.read("core", "read_namespace", "kube-system")["metadata"]["uid"])
         installation = discovery.find(api, uid, os.environ.get("LAB_NAMESPACE") or "kube-system")
-        run_directories.sweep()
+        run_directories.remove_abandoned_directories()
         backups = run_directories.make_run_directory()
         self._cleanup.callback(shutil.rmtree, backups, ignore_errors=True)
         super().__init__(api, installation, backups=backups, may_create_pods=True)
@@ -191,7 +191,7 @@ class KindExecutor(KubernetesExecutor):
 
     @property
     def faults(self) -> frozenset[FaultKind]:
-        return FAULTS
+        return SUPPORTED_FAULTS
 
     @property
     def timing(self) -> Timing:
@@ -259,7 +259,9 @@ class KindExecutor(KubernetesExecutor):
             if kube_objects.is_container_running(item, container["name"]) and not item["metadata"].get(
                 "deletionTimestamp"
             ):
-                addresses = split_list(kube_objects.environment(item["spec"], container["name"]).get("OVN_DB_IPS", ""))
+                addresses = split_list(
+                    kube_objects.container_environment(item["spec"], container["name"]).get("OVN_DB_IPS", "")
+                )
                 break
         self._address_cache[database] = (self.now(), addresses)
         return addresses
@@ -275,7 +277,7 @@ class KindExecutor(KubernetesExecutor):
         return self._injector.count_fault_effects(fault)
 
     def inject(self, fault: Fault) -> bool:
-        if fault.kind not in FAULTS:
+        if fault.kind not in SUPPORTED_FAULTS:
             raise BadInput(
                 f"the {self.name} backend does not support the fault {fault.kind.value}",
                 todo="use --backend sim or ovsdb",

@@ -10,12 +10,12 @@ import subprocess
 from collections.abc import Callable
 
 from harness.cluster import Database
-from harness.cluster.faults import PROPERTIES, Fault, FaultKind, kinds_with
+from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind, kinds_with
 from harness.errors import BadInput, OvnswapError
 
 RAFT_PORTS = {
-    kind: f"{{ {', '.join(str(database.raft_port) for database in PROPERTIES[kind].cuts)} }}"
-    for kind in kinds_with(lambda fault: fault.cuts)
+    kind: f"{{ {', '.join(str(database.raft_port) for database in FAULT_PROPERTIES[kind].partitioned_databases)} }}"
+    for kind in kinds_with(lambda fault: fault.partitioned_databases)
 }
 """The ports that each network fault blocks, in nft set syntax."""
 
@@ -27,7 +27,7 @@ _PACKET_COUNT_PATTERN = re.compile(r"packets (\d+)")
 
 DAMAGED_DATABASE = {FaultKind.NB_DAMAGED: Database.NB, FaultKind.SB_DAMAGED: Database.SB}
 
-FAULTS = frozenset(
+SUPPORTED_FAULTS = frozenset(
     {
         *(FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.NODE_UP, FaultKind.PAUSE, FaultKind.RESUME),
         *(FaultKind.WIPE, FaultKind.KEEP_COPY, FaultKind.STALE_DISK, *RAFT_PORTS, FaultKind.HEAL),
@@ -38,7 +38,7 @@ FAULTS = frozenset(
 STOPPING_MARKER = "/tmp/stopping"
 """A marker file that exists in a container while it is stopping. A restarted container does not have it."""
 
-KILL_SERVERS = "kill -9 $(pidof ovsdb-server ovn-northd)"
+KILL_SERVERS_SCRIPT = "kill -9 $(pidof ovsdb-server ovn-northd)"
 """Run this in the ovn-central container. On the node, it would also kill the ovsdb-server of ovs-ovn."""
 
 
@@ -96,7 +96,7 @@ class KindFaults:
         match kind:
             case FaultKind.CRASH:
                 # Kill the servers and their monitors together. Then stop the start script, so that the container exits.
-                return self._in_pod(node, f"{KILL_SERVERS} && kill 1")
+                return self._in_pod(node, f"{KILL_SERVERS_SCRIPT} && kill 1")
             case FaultKind.STOP:
                 return self._in_pod(node, f"[ ! -e {STOPPING_MARKER} ] && touch {STOPPING_MARKER} && kill 1")
             case FaultKind.NODE_DOWN:
@@ -124,7 +124,7 @@ class KindFaults:
                 restore = f"find {directory} -mindepth 1 -delete && cp -a {directory}.copy/. {directory}/"
                 return (
                     _run_on_node(node, f"[ -d {directory}.copy ]")
-                    and self._in_pod(node, KILL_SERVERS)
+                    and self._in_pod(node, KILL_SERVERS_SCRIPT)
                     and _run_on_node(node, restore)
                     and self._in_pod(node, "kill 1")
                 )

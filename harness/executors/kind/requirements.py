@@ -13,14 +13,16 @@ from harness.util.shipped import shipped_path
 
 ROOT = Path(__file__).resolve().parents[3]
 LAB_SCRIPT = shipped_path("ci/lab.sh")
-PACKAGES = {"kubernetes": "kubernetes", "pytest_kind": "pytest-kind"}
+REQUIRED_PACKAGES = {"kubernetes": "kubernetes", "pytest_kind": "pytest-kind"}
 DOCKER_TIMEOUT = 30
 
 
 def describe_missing() -> str | None:
     """Return every unmet requirement with its fix, separated by semicolons, or None if the backend can run."""
     problems = []
-    if packages := [package for module, package in PACKAGES.items() if importlib.util.find_spec(module) is None]:
+    if packages := [
+        package for module, package in REQUIRED_PACKAGES.items() if importlib.util.find_spec(module) is None
+    ]:
         problems.append(f"Python packages not installed ({', '.join(packages)}): {extras.install_command('kind')}")
     if not LAB_SCRIPT.exists():
         problems.append("ci/lab.sh not found: reinstall ovnswap")

@@ -41,7 +41,7 @@ def export(transport: Transport) -> Any:
     if not context.is_tls:
         return settings
     settings.verify_ssl = not context.cluster.get_bool("insecure-skip-tls-verify")
-    settings.tls_server_name = context.cluster.text("tls-server-name") or None
+    settings.tls_server_name = context.cluster.get_string("tls-server-name") or None
     settings.ssl_ca_cert = _to_temporary_file(tls.read_ca_certificates(context).encode())
     if not context.impersonation:
         credential = transport.credentials.get()

@@ -38,7 +38,7 @@ class PluginOutput:
 def run(context: Context) -> PluginOutput:
     """Run the plugin of the context's user. Raises :class:`BadInput` if it returns no credential."""
     plugin = context.user.get_mapping("exec")
-    command, version = plugin.text("command"), plugin.text("apiVersion")
+    command, version = plugin.get_string("command"), plugin.get_string("apiVersion")
     if not command:
         raise plugin.invalid_entry_error("exec.command is missing")
     if version not in API_VERSIONS:
@@ -48,7 +48,7 @@ def run(context: Context) -> PluginOutput:
         todo = todo or f"log in again, and check with: kubectl --context {context.name} get namespace kube-system"
         return BadInput(f"credential plugin {command} of context {context.name} failed", why=why, todo=todo)
 
-    mode = plugin.text("interactiveMode")
+    mode = plugin.get_string("interactiveMode")
     is_interactive = mode != "Never" and os.isatty(0)
     if mode == "Always" and not is_interactive:
         raise failed("its interactiveMode is Always, but standard input is not a terminal", "run ovnswap in a terminal")
@@ -56,7 +56,7 @@ def run(context: Context) -> PluginOutput:
     if plugin.get_bool("provideClusterInfo"):
         spec["cluster"] = _cluster_info(context.cluster)
     request = json.dumps({"apiVersion": version, "kind": "ExecCredential", "spec": spec}, default=str)
-    variables = {item.text("name"): item.text("value") for item in plugin.get_mappings("env")}
+    variables = {item.get_string("name"): item.get_string("value") for item in plugin.get_mappings("env")}
     program = str(plugin.file.absolute().parent / command) if os.sep in command else command
     try:
         process = subprocess.run(
@@ -68,7 +68,7 @@ def run(context: Context) -> PluginOutput:
             check=False,
         )
     except OSError as error:
-        raise failed(str(error.strerror), one_line(plugin.text("installHint") or "install the plugin")) from None
+        raise failed(str(error.strerror), one_line(plugin.get_string("installHint") or "install the plugin")) from None
     except subprocess.TimeoutExpired:
         raise failed(f"timed out after {TIMEOUT:g} s") from None
     except ValueError:
@@ -98,9 +98,9 @@ def _parse(stdout: bytes, version: str) -> PluginOutput | None:
 
 def _cluster_info(cluster: KubeconfigEntry) -> dict[str, Any]:
     """Return ``spec.cluster`` of the request, for plugins that set ``provideClusterInfo``."""
-    extensions = {item.text("name"): item.values.get("extension") for item in cluster.get_mappings("extensions")}
+    extensions = {item.get_string("name"): item.values.get("extension") for item in cluster.get_mappings("extensions")}
     info = {
-        **{key: cluster.text(key) for key in ("server", "tls-server-name", "proxy-url")},
+        **{key: cluster.get_string(key) for key in ("server", "tls-server-name", "proxy-url")},
         **{key: cluster.get_bool(key) for key in ("insecure-skip-tls-verify", "disable-compression")},
         "certificate-authority-data": base64.b64encode(cluster.read_pem("certificate-authority")).decode(),
         "config": extensions.get(CLUSTER_EXTENSION),

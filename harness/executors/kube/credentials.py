@@ -81,10 +81,14 @@ class Credentials:
     def _authorization(self) -> tuple[str, float | None]:
         """Return the Authorization header from any source except a plugin, and its expiry."""
         user = self._context.user
-        token, name, password = user.text("token").strip(), user.text("username"), user.text("password")
-        if (token or user.text("tokenFile")) and (name or password):
+        token, name, password = (
+            user.get_string("token").strip(),
+            user.get_string("username"),
+            user.get_string("password"),
+        )
+        if (token or user.get_string("tokenFile")) and (name or password):
             raise user.invalid_entry_error("a token cannot be combined with username and password")
-        if user.text("tokenFile"):
+        if user.get_string("tokenFile"):
             return self._read_token_file(), time.time() + TOKEN_FILE_LIFETIME
         if token:
             return _bearer_header(user, token), None
@@ -106,7 +110,7 @@ class Credentials:
             raise user.invalid_entry_error("the file named by tokenFile is empty")
         except BadInput:
             # The file can be missing or empty for a moment while it is rotated.
-            if fallback := self._current.authorization or _bearer_header(user, user.text("token").strip()):
+            if fallback := self._current.authorization or _bearer_header(user, user.get_string("token").strip()):
                 return fallback
             raise
 
@@ -118,12 +122,12 @@ class Credentials:
         """
         context = self._context
         provider = context.user.get_mapping("auth-provider")
-        if provider.text("name") != "oidc":
+        if provider.get_string("name") != "oidc":
             raise provider.invalid_entry_error(
                 "only the auth-provider oidc is supported; use your provider's credential plugin"
             )
         kubectl = shutil.which("kubectl")
-        if kubectl is None and provider.get_mapping("config").text("refresh-token"):
+        if kubectl is None and provider.get_mapping("config").get_string("refresh-token"):
             seen = f"context {context.name} requires kubectl, which is not on PATH"
             why = "kubectl refreshes the token of the auth-provider oidc"
             raise BadInput(seen, why=why, todo="install kubectl, or use a credential plugin")
@@ -144,7 +148,7 @@ class Credentials:
         raise BadInput(f"context {context.name} has no valid OIDC token", why="it could not be refreshed", todo=todo)
 
     def _valid_id_token(self) -> str:
-        token = self._context.user.get_mapping("auth-provider").get_mapping("config").text("id-token")
+        token = self._context.user.get_mapping("auth-provider").get_mapping("config").get_string("id-token")
         return token if time.time() < _oidc_expiry(token) else ""
 
 

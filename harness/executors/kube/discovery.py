@@ -5,15 +5,23 @@ from __future__ import annotations
 from contextlib import suppress
 
 from harness.cluster import CENTRAL
-from harness.cluster.installation import SUPPORTED_MODE, Installation, describe, hosted_control_plane_error
+from harness.cluster.installation import SUPPORTED_MODE, Installation, hosted_control_plane_error, parse_installation
 from harness.errors import BadInput, Refused
 from harness.executors.backend import Object
 from harness.executors.kube.api import ApiRequestError, ApiServerClient
 
-__all__ = ["CENTRAL", "NAMESPACES", "SUPPORTED_MODE", "Installation", "describe", "find", "identify"]
+__all__ = [
+    "CANDIDATE_NAMESPACES",
+    "CENTRAL",
+    "SUPPORTED_MODE",
+    "Installation",
+    "find",
+    "identify",
+    "parse_installation",
+]
 
 _NAME_SELECTOR = f"metadata.name={CENTRAL}"
-NAMESPACES = ("kube-system", "cozy-kubeovn", "kube-ovn")
+CANDIDATE_NAMESPACES = ("kube-system", "cozy-kubeovn", "kube-ovn")
 """The namespaces to search if the role cannot list Deployments across all namespaces."""
 
 
@@ -63,8 +71,8 @@ def find(api: ApiServerClient, uid: str, namespace: str | None) -> Installation:
     if len(deployments) > 1:
         names = ", ".join(item["metadata"]["namespace"] for item in deployments)
         raise Refused(f"deployment/{CENTRAL} exists in several namespaces: {names}", todo="select one with -n")
-    key, _ = describe(deployments[0], [], uid).label
-    return describe(deployments[0], api.read("core", "list_node", label_selector=key)["items"], uid)
+    key, _ = parse_installation(deployments[0], [], uid).label
+    return parse_installation(deployments[0], api.read("core", "list_node", label_selector=key)["items"], uid)
 
 
 def _list_deployments(api: ApiServerClient, namespace: str | None) -> list[Object]:
@@ -74,11 +82,11 @@ def _list_deployments(api: ApiServerClient, namespace: str | None) -> list[Objec
         return list(api.read("apps", "list_deployment_for_all_namespaces", field_selector=_NAME_SELECTOR)["items"])
     deployments: list[Object] = []
     errors: list[Refused] = []
-    for name in NAMESPACES:
+    for name in CANDIDATE_NAMESPACES:
         try:
             deployments += _list_deployments(api, name)
         except Refused as error:
             errors.append(error)
-    if len(errors) == len(NAMESPACES):  # No namespace was readable, so Kube-OVN may still be installed.
+    if len(errors) == len(CANDIDATE_NAMESPACES):  # No namespace was readable, so Kube-OVN may still be installed.
         raise errors[0]
     return deployments

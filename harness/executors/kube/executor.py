@@ -17,9 +17,9 @@ from harness.cluster.addresses import host_of
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem
-from harness.cluster.names import COPY, UNLOCKED_COPY
+from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
 from harness.cluster.status_precedence import resolve_poll
-from harness.cluster.view import AGENTS
+from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.backend import RETRY_DELAY, Object
@@ -277,10 +277,12 @@ class KubernetesExecutor(ClusterExecutor):
         pod = self._central_pods_by_node(self._list_pods(fields=f"spec.nodeName={node}")).get(node)
         return self._container(pod) if pod is not None else None
 
-    def _run_in_container(self, node: str, command: Callable[[ContainerRef], Reply], *, changes: bool = False) -> Reply:
+    def _run_in_container(
+        self, node: str, command: Callable[[ContainerRef], Reply], *, modifies_cluster: bool = False
+    ) -> Reply:
         if (container := self._find_container(node)) is None:
             return Reply(1, f"no ovn-central container is running on {node}")
-        if changes:
+        if modifies_cluster:
             self._about_to_change()
         return command(container)
 
@@ -295,7 +297,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._tracked_nodes.add(node)
         if (item := self.objects.find("Node", "", node)) is None:
             raise BadInput(f"node {node} not found")
-        return kube_objects.node(item, ())
+        return kube_objects.parse_node(item, ())
 
     # -- act: raft ------------------------------------------------------------------------------------------------
 
@@ -304,7 +306,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._run_in_container(
             node,
             lambda container: ovsdb_commands.send_command(self.api, container, database, description, *command),
-            changes=True,
+            modifies_cluster=True,
         )
 
     def delete_pod(self, pod: str) -> None:
@@ -317,7 +319,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def backup(self, database: Database, via: str) -> Reply:
         path = self.backup_directory / f"{via}-{database.file}.{self.api.server_now():%Y%m%dT%H%M%SZ}.backup"
-        scratch = COPY if self.lock is not None else UNLOCKED_COPY
+        scratch = COPY_DIRECTORY if self.lock is not None else UNLOCKED_COPY
         return self._run_in_container(
             via, lambda container: ovsdb_commands.backup(self.api, container, database, path, scratch)
         )
@@ -337,7 +339,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
         return self._run_in_container(
-            via, lambda container: ovsdb_commands.restore(self.api, container, database, path), changes=True
+            via, lambda container: ovsdb_commands.restore(self.api, container, database, path), modifies_cluster=True
         )
 
     def reset_agents(self) -> Reply:
@@ -347,9 +349,11 @@ class KubernetesExecutor(ClusterExecutor):
         """
         self._about_to_change()
         ready = {
-            item["metadata"]["name"] for item in self.objects.list("Node", "") if kube_objects.node(item, ()).ready
+            item["metadata"]["name"]
+            for item in self.objects.list("Node", "")
+            if kube_objects.parse_node(item, ()).ready
         }
-        pods = [pod for pod in self._list_pods(AGENTS) if pod["spec"].get("nodeName") in ready]
+        pods = [pod for pod in self._list_pods(OVS_POD_SELECTOR) if pod["spec"].get("nodeName") in ready]
         namespace = self.installation.namespace
         containers = [
             ContainerRef(namespace, pod["metadata"]["name"], OVS_CONTAINER)
@@ -370,7 +374,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def remove_chassis(self, node: str) -> Reply:
         namespace, container = self.installation.namespace, self.installation.container
-        pods = (kube_objects.pod(item, container, self.start_time) for item in self._list_pods(f"app={CENTRAL}"))
+        pods = (kube_objects.parse_pod(item, container, self.start_time) for item in self._list_pods(f"app={CENTRAL}"))
         # Exclude the pods of failed nodes, which are not Ready or are terminating.
         pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)
         if pod is None:

@@ -7,15 +7,15 @@ from collections.abc import Sequence
 
 from harness.cluster.file_problem import FileState
 from harness.cluster.file_reading import FileReading, parse_reading
-from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
+from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
 # The script prints ovsdb-tool's exit status through the same grep as its output. If grep fails, the status is missing
 # too, so the file is not mistaken for a fully read one. Errors go to stderr, because on stdout they could appear in the
 # middle of a buffered line.
 READ_FILES_SCRIPT = (
-    FREE_MEMORY
-    + LIMIT_MEMORY
+    FREE_MEMORY_SCRIPT
+    + LIMIT_MEMORY_SCRIPT
     + r"""cd "$1" || exit
 shift
 fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| [0-9]{4}-[0-9: -]{14}'

@@ -9,10 +9,10 @@ from harness.cluster import ClusterView, Database
 from harness.cluster.file_check import reports_damage, with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
+from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
-CHECK_FILE_SCRIPT = FREE_MEMORY + LIMIT_MEMORY + 'ovsdb-tool check-cluster "$1/$2"\n'
+CHECK_FILE_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + 'ovsdb-tool check-cluster "$1/$2"\n'
 
 MAX_CHECK_ATTEMPTS = 3
 """How often a file must be rejected to count as damaged. A record that the server is writing appears truncated."""

@@ -41,7 +41,7 @@ class KubeconfigEntry:
         """Return the error for a problem with this entry."""
         return BadInput(f"invalid {self.label} in {self.file}", why=problem, todo="correct the kubeconfig")
 
-    def text(self, key: str) -> str:
+    def get_string(self, key: str) -> str:
         """Return a scalar field, or "" if it is not set."""
         value = self.values.get(key)
         if isinstance(value, dict | list):
@@ -79,19 +79,19 @@ class KubeconfigEntry:
     def read_file(self, key: str) -> bytes:
         """Read the file that ``key`` names. A relative path starts at the kubeconfig's directory."""
         try:
-            return _read(self.file.absolute().parent / self.text(key))
+            return _read(self.file.absolute().parent / self.get_string(key))
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else "invalid path"
             raise self.invalid_entry_error(f"cannot read the file named by {key}: {reason}") from None
 
     def read_pem(self, key: str) -> bytes:
         """Return the PEM content of ``KEY-data`` or of the file named by ``KEY``. It is empty if neither is set."""
-        if data := self.text(f"{key}-data"):
+        if data := self.get_string(f"{key}-data"):
             try:
                 return base64.b64decode("".join(data.split()), validate=True)
             except ValueError:
                 raise self.invalid_entry_error(f"{key}-data is not base64") from None
-        return self.read_file(key) if self.text(key) else b""
+        return self.read_file(key) if self.get_string(key) else b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +107,7 @@ class Context:
     @property
     def server(self) -> str:
         """The API server's URL, without a trailing slash."""
-        url = self.cluster.text("server")
+        url = self.cluster.get_string("server")
         try:
             parts = urlsplit(url)
             is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
@@ -129,11 +129,11 @@ class Context:
     def impersonation(self) -> tuple[tuple[str, str], ...]:
         """The headers for the user's ``as``, ``as-uid``, ``as-groups`` and ``as-user-extra``. Names can repeat."""
         user, extra = self.user, self.user.get_mapping("as-user-extra")
-        headers = [("Impersonate-Uid", uid) for uid in [user.text("as-uid")] if uid]
+        headers = [("Impersonate-Uid", uid) for uid in [user.get_string("as-uid")] if uid]
         headers += [("Impersonate-Group", group) for group in user.get_strings("as-groups")]
         for key in extra.values:
             headers += [(f"Impersonate-Extra-{quote(str(key), safe='')}", value) for value in extra.get_strings(key)]
-        if name := user.text("as"):
+        if name := user.get_string("as"):
             headers.insert(0, ("Impersonate-User", name))
         elif headers:
             raise user.invalid_entry_error("as-uid, as-groups and as-user-extra require as")
@@ -181,14 +181,14 @@ def _select_context(files: Sequence[Path], name: str | None, source: str) -> Con
     contexts, clusters, users = (_merge_entries(documents, kind) for kind in ("context", "cluster", "user"))
     choices = f"use --context NAME with one of: {', '.join(contexts) or 'none'}"
     if not name:
-        current = next(filter(None, (document.text("current-context") for document in documents)), "")
+        current = next(filter(None, (document.get_string("current-context") for document in documents)), "")
         hint = f" (kubectl's current context is {current})" if current in contexts else ""
         why = "ovnswap never uses current-context, so that it cannot change a cluster by accident"
         raise BadInput(f"no context specified{hint}", why=why, todo=choices)
     if name not in contexts:
         raise BadInput(f"context {name!r} not found in kubeconfig {source}", todo=choices)
     entry = contexts[name]
-    cluster, user = entry.text("cluster"), entry.text("user")
+    cluster, user = entry.get_string("cluster"), entry.get_string("user")
     if cluster not in clusters:
         raise entry.invalid_entry_error(f"cluster {cluster!r} not found")
     context = Context(
@@ -205,7 +205,7 @@ def _merge_entries(documents: Sequence[KubeconfigEntry], kind: str) -> dict[str,
     for document in documents:
         entries: dict[str, KubeconfigEntry] = {}
         for item in document.get_mappings(f"{kind}s"):
-            name = item.text("name")
+            name = item.get_string("name")
             if name in entries:
                 raise document.invalid_entry_error(f"{kind} {name!r} is defined twice")
             entries[name] = KubeconfigEntry(f"{kind} {name!r}", document.file, item.get_mapping(kind).values)

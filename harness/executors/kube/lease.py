@@ -22,21 +22,21 @@ from pathlib import Path
 
 from harness.cluster import run_record
 from harness.cluster.kube_objects import parse_timestamp
-from harness.cluster.run_record import RunRecord, user
+from harness.cluster.run_record import RunRecord, current_user
 from harness.errors import BadInput, Locked, StepFailed
 from harness.executors.backend import Object
 from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, ApiServerClient
 
-NAME = run_record.LEASE
+LEASE_NAME = run_record.LEASE
 TTL = 60
 """The time for which the Lease stays valid after a renewal, in seconds."""
 
 RENEW_INTERVAL = 15.0
 """The renewal interval, in seconds."""
 
-_PREFIX = "ovnswap/"
-_RUNS = run_record.ANNOTATION
-_STOP = _PREFIX + "stop"
+_ANNOTATION_PREFIX = "ovnswap/"
+_RUNS_ANNOTATION = run_record.ANNOTATION
+_STOP_ANNOTATION = _ANNOTATION_PREFIX + "stop"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,24 +44,24 @@ class LeaseHolder:
     """The holder of the Lease.
 
     Attributes:
-        age: Seconds since the last renewal, assuming that the clocks agree.
+        seconds_since_renewal: Seconds since the last renewal, assuming that the clocks agree.
         ttl: The lease duration, in seconds.
-        pids: The PID namespace in which ``pid`` is valid, as returned by :func:`_pid_namespace`.
+        pid_namespace: The PID namespace in which ``pid`` is valid, as returned by :func:`_pid_namespace`.
     """
 
     run_id: str
-    who: str
+    user: str
     host: str
     pid: int
     step: str
-    since: str
-    age: float
+    acquired_at: str
+    seconds_since_renewal: float
     ttl: int
-    pids: str = ""
+    pid_namespace: str = ""
 
     @property
     def is_valid(self) -> bool:
-        return abs(self.age) < self.ttl
+        return abs(self.seconds_since_renewal) < self.ttl
 
     @property
     def is_active(self) -> bool:
@@ -71,10 +71,14 @@ class LeaseHolder:
     def describe(self) -> str:
         """Return a human-readable description of the user, host, run, current step and expiry state."""
         state = (
-            f"renewed {max(0.0, self.age):.0f} s ago" if self.is_valid else f"expired: not renewed for {self.age:.0f} s"
+            f"renewed {max(0.0, self.seconds_since_renewal):.0f} s ago"
+            if self.is_valid
+            else f"expired: not renewed for {self.seconds_since_renewal:.0f} s"
         )
         at = f", at step {self.step}" if self.step else ""
-        return f"{self.who} on {self.host} (process {self.pid}), run {self.run_id}, since {self.since}{at}; {state}"
+        return (
+            f"{self.user} on {self.host} (process {self.pid}), run {self.run_id}, since {self.acquired_at}{at}; {state}"
+        )
 
 
 def read(api: ApiServerClient, namespace: str) -> LeaseHolder | None:
@@ -84,7 +88,7 @@ def read(api: ApiServerClient, namespace: str) -> LeaseHolder | None:
 
 def read_holder_and_runs(api: ApiServerClient, namespace: str) -> tuple[LeaseHolder | None, tuple[RunRecord, ...]]:
     """Return the holder, as :func:`read` does, and the cluster's recent runs from oldest to newest."""
-    item = api.find("leases", "read_namespaced_lease", NAME, namespace)
+    item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
     return _parse_holder(item, api), _parse_runs(item)
 
 
@@ -96,7 +100,9 @@ def request_stop(api: ApiServerClient, namespace: str, run_id: str, who: str) ->
     for _ in range(5):
         item, _holds = _require_holder(api, namespace, run_id)
         try:
-            return _put(api, namespace, item, {**item["metadata"]["annotations"], _STOP: who}, item["spec"])
+            return _write_lease(
+                api, namespace, item, {**item["metadata"]["annotations"], _STOP_ANNOTATION: who}, item["spec"]
+            )
         except ApiRequestError as failure:
             if failure.status != 409:
                 raise api.to_user_error(failure, "request a stop") from None
@@ -119,7 +125,7 @@ def release(api: ApiServerClient, namespace: str, run_id: str) -> LeaseHolder:
 
 
 def _require_holder(api: ApiServerClient, namespace: str, run_id: str) -> tuple[Object, LeaseHolder]:
-    item = api.find("leases", "read_namespaced_lease", NAME, namespace)
+    item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
     holder = _parse_holder(item, api)
     if item is None or holder is None:
         raise BadInput("no run holds the lock", todo="ovnswap lock show")
@@ -155,18 +161,18 @@ class LeaseLock:
         self._renew_lock = threading.Lock()
 
     @property
-    def step(self) -> str:
+    def set_current_step(self) -> str:
         """The run's current step. Setting it wakes the renewal thread, which writes it to the Lease immediately."""
         return self._step
 
-    @step.setter
-    def step(self, words: str) -> None:
+    @set_current_step.setter
+    def set_current_step(self, words: str) -> None:
         self._step = words
         self._wake.set()
 
     def save_record(self, record: RunRecord) -> None:
         """Write this run's record to the Lease now. If the write fails, the next renewal includes the record."""
-        self.save_runs(run_record.put(self.runs, record))
+        self.save_runs(run_record.upsert_record(self.runs, record))
 
     def save_runs(self, runs: tuple[RunRecord, ...]) -> None:
         """Replace the list of recent runs, and write it to the Lease."""
@@ -182,7 +188,7 @@ class LeaseLock:
         self._acquired_at = _format_microtime(self._api.server_now())
         previous, sent = None, False
         for attempts_left in reversed(range(5)):
-            item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
+            item = self._api.find("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
             holder = _parse_holder(item, self._api)
             # An earlier attempt succeeded, but its response was lost.
             is_own_lease = sent and holder is not None and holder.run_id == self.run_id
@@ -194,7 +200,7 @@ class LeaseLock:
                 and ((previous.is_valid and not outwait_holder) or self._is_renewed(previous))
             ):
                 # The Lease only appears expired because of clock skew.
-                previous = previous if previous.is_valid else replace(previous, age=0.0)
+                previous = previous if previous.is_valid else replace(previous, seconds_since_renewal=0.0)
                 raise Locked(
                     f"the cluster is locked by {previous.describe()}",
                     why="concurrent runs can cause quorum loss",
@@ -218,9 +224,9 @@ class LeaseLock:
         self._api.notify(
             f"lock: waiting up to {holder.ttl} s to see if its holder still renews it: {holder.describe()}"
         )
-        deadline, version = _elapsed() + holder.ttl, ""
-        while _elapsed() < deadline:
-            item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
+        deadline, version = _monotonic_time() + holder.ttl, ""
+        while _monotonic_time() < deadline:
+            item = self._api.find("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
             current = item["metadata"]["resourceVersion"] if item is not None else version
             if current != (version := version or current):
                 return True
@@ -231,10 +237,13 @@ class LeaseLock:
         """Create the Lease, or replace the version ``item``. Raises :class:`ApiRequestError`, with status 409 on a
         conflict.
         """
-        started = _elapsed()  # Read the clock first, because the machine may be suspended before the response arrives.
-        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": user()}
+        started = (
+            _monotonic_time()
+        )  # Read the clock first, because the machine may be suspended before the response arrives.
+        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": current_user()}
         annotations = {
-            _PREFIX + key: value for key, value in (facts | {"pids": _pid_namespace(), "step": self.step}).items()
+            _ANNOTATION_PREFIX + key: value
+            for key, value in (facts | {"pids": _pid_namespace(), "step": self.set_current_step}).items()
         }
         if self.runs:
             own_key = self.run_id, run_record.RUNNING
@@ -242,15 +251,15 @@ class LeaseLock:
                 replace(record, step=self._step) if (record.run_id, record.state) == own_key else record
                 for record in self.runs
             )
-            annotations[_RUNS] = run_record.dump(runs)
+            annotations[_RUNS_ANNOTATION] = run_record.dump(runs)
         spec = {
             "holderIdentity": f"{facts['who']}@{facts['host']}/{self.run_id}",
             "leaseDurationSeconds": TTL,
             "acquireTime": self._acquired_at,
             "renewTime": _format_microtime(self._api.server_now()),
-            "leaseTransitions": _transitions(item) + taken_over,
+            "leaseTransitions": _lease_transitions(item) + taken_over,
         }
-        _put(self._api, self._namespace, item, annotations, spec)
+        _write_lease(self._api, self._namespace, item, annotations, spec)
         self._renewed_at = started
 
     def _renew_periodically(self) -> None:
@@ -264,7 +273,7 @@ class LeaseLock:
             if self._stop.is_set() or self._loss_reason is not None:
                 return
             try:
-                item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
+                item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
                 if (holder := _parse_holder(item, self._api)) is None or holder.run_id != self.run_id:
                     self._loss_reason = (
                         f"it is now held by {holder.describe()}" if holder is not None else "it was released"
@@ -284,9 +293,9 @@ class LeaseLock:
         todo = "check ovnswap lock show, then rerun the command to resume from the cluster's current state"
         if self._loss_reason is not None:
             raise StepFailed(f"this run has lost its lock: {self._loss_reason}", todo=todo)
-        if _elapsed() - self._renewed_at > TTL - RENEW_INTERVAL / 2:
+        if _monotonic_time() - self._renewed_at > TTL - RENEW_INTERVAL / 2:
             self._renew()  # The Lease is about to expire, so try to renew it now.
-            if self._loss_reason is None and _elapsed() - self._renewed_at > TTL - RENEW_INTERVAL / 2:
+            if self._loss_reason is None and _monotonic_time() - self._renewed_at > TTL - RENEW_INTERVAL / 2:
                 raise NotRenewed("failed to renew the lock", why="another run may take it over", todo=todo)
             self.check()
 
@@ -295,10 +304,10 @@ class LeaseLock:
 
         Raises :class:`ApiRequestError` if the API server does not respond, as during a network partition.
         """
-        if self._loss_reason is None and _elapsed() - self._renewed_at <= TTL - RENEW_INTERVAL / 2:
+        if self._loss_reason is None and _monotonic_time() - self._renewed_at <= TTL - RENEW_INTERVAL / 2:
             return False
         try:
-            item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
+            item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
         except ApiRequestError as failure:
             if failure.status == 0:
                 raise
@@ -312,25 +321,25 @@ class LeaseLock:
         self._stop.set()
         self._wake.set()
         with self._renew_lock, suppress(ApiRequestError):
-            item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
+            item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
             if (holder := _parse_holder(item, self._api)) is not None and holder.run_id == self.run_id:
                 _clear_holder(self._api, self._namespace, item)
 
 
-def _put(
+def _write_lease(
     api: ApiServerClient, namespace: str, item: Object | None, annotations: Mapping[str, str], spec: Object
 ) -> None:
     """Replace the Lease if it is unchanged since ``item`` was read, or create it if ``item`` is None.
 
     Raises :class:`ApiRequestError`.
     """
-    meta = {"name": NAME, "namespace": namespace, "annotations": annotations}
+    meta = {"name": LEASE_NAME, "namespace": namespace, "annotations": annotations}
     body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
     if item is None:
         api.request("leases", "create_namespaced_lease", namespace, body, field_manager=FIELD_MANAGER)
     else:
         meta["resourceVersion"] = item["metadata"]["resourceVersion"]
-        api.request("leases", "replace_namespaced_lease", NAME, namespace, body, field_manager=FIELD_MANAGER)
+        api.request("leases", "replace_namespaced_lease", LEASE_NAME, namespace, body, field_manager=FIELD_MANAGER)
 
 
 def _clear_holder(api: ApiServerClient, namespace: str, item: Object) -> None:
@@ -339,10 +348,12 @@ def _clear_holder(api: ApiServerClient, namespace: str, item: Object) -> None:
     Deleting the Lease would require another permission, and would lose the transition count and the run history.
     """
     runs = _annotations(item).get("runs")
-    _put(api, namespace, item, {_RUNS: runs} if runs else {}, {"leaseTransitions": _transitions(item)})
+    _write_lease(
+        api, namespace, item, {_RUNS_ANNOTATION: runs} if runs else {}, {"leaseTransitions": _lease_transitions(item)}
+    )
 
 
-def _transitions(item: Object | None) -> int:
+def _lease_transitions(item: Object | None) -> int:
     return ((item or {}).get("spec") or {}).get("leaseTransitions") or 0
 
 
@@ -354,27 +365,29 @@ def _parse_holder(item: Object | None, api: ApiServerClient) -> LeaseHolder | No
     pid = annotations.get("pid", "0")
     return LeaseHolder(
         run_id=annotations.get("run-id", spec["holderIdentity"]),
-        who=annotations.get("who", spec["holderIdentity"]),
+        user=annotations.get("who", spec["holderIdentity"]),
         host=annotations.get("host", "an unknown host"),
         pid=int(pid) if pid.isdecimal() else 0,
         step=annotations.get("step", ""),
-        since=f"{datetime.fromtimestamp(parse_timestamp(spec.get('acquireTime')) or renewed, UTC):%Y-%m-%dT%H:%M:%SZ}",
-        age=api.server_now().timestamp() - renewed,
+        acquired_at=datetime.fromtimestamp(parse_timestamp(spec.get("acquireTime")) or renewed, UTC).strftime(
+            "%Y-%m-%dT%H:%M:%SZ"
+        ),
+        seconds_since_renewal=api.server_now().timestamp() - renewed,
         ttl=int(spec.get("leaseDurationSeconds") or TTL),
-        pids=annotations.get("pids", ""),
+        pid_namespace=annotations.get("pids", ""),
     )
 
 
 def _annotations(item: Object) -> dict[str, str]:
     """Return the Lease's annotations, with the ``ovnswap/`` prefix removed from the keys."""
-    return {k.removeprefix(_PREFIX): v for k, v in (item["metadata"].get("annotations") or {}).items()}
+    return {k.removeprefix(_ANNOTATION_PREFIX): v for k, v in (item["metadata"].get("annotations") or {}).items()}
 
 
 def _parse_runs(item: Object | None) -> tuple[RunRecord, ...]:
     return run_record.load(_annotations(item).get("runs", "")) if item is not None else ()
 
 
-def _elapsed() -> float:
+def _monotonic_time() -> float:
     """Return a monotonic time in seconds that includes system suspend, during which a laptop can lose the lock."""
     clock = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
     return time.monotonic() if clock is None else time.clock_gettime(clock)
@@ -393,7 +406,7 @@ def _pid_namespace() -> str:
 
 def _has_exited(holder: LeaseHolder) -> bool:
     """Return whether the holder was a local process that has exited, so that its Lease can be taken immediately."""
-    if holder.host != socket.gethostname() or holder.pids not in ("", _pid_namespace()) or holder.pid <= 0:
+    if holder.host != socket.gethostname() or holder.pid_namespace not in ("", _pid_namespace()) or holder.pid <= 0:
         return False
     try:
         os.kill(holder.pid, 0)

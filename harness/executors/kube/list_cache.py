@@ -113,14 +113,14 @@ class LargeClusterCache:
     def _refresh_node(self, name: str) -> None:
         self._nodes.pop(name, None)
         if (item := self._objects.find("Node", "", name)) is not None:
-            self._nodes[name] = kube_objects.node(item, self._addresses)
+            self._nodes[name] = kube_objects.parse_node(item, self._addresses)
 
     def _is_restarting(self, node: str) -> bool:
         """Refresh the DaemonSet pods on ``node``. Return whether the node is up and still lacks updated, Ready pods."""
         selectors = f"app in ({','.join(sorted(self._daemons))})", f"spec.nodeName={node}"
         items = self._objects.list("Pod", self._namespace, *selectors)
         pods = [
-            kube_objects.pod(item, kube_objects.container_with(item["spec"], "OVN_DB_IPS"), self._origin)
+            kube_objects.parse_pod(item, kube_objects.container_with_variable(item["spec"], "OVN_DB_IPS"), self._origin)
             for item in items
         ]
         others = [pod for pod in self._daemon_pods.values() if pod.node != node]

@@ -5,7 +5,7 @@ ovsdb-tool parses a whole snapshot in memory. For a 50 MiB file, ``db-cid`` and 
 servers in it. The ratio depends on the rows, so the fragments set a hard limit instead of relying on an estimate.
 """
 
-FREE_MEMORY = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')
+FREE_MEMORY_SCRIPT = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')
 group=/sys/fs/cgroup
 max=$(cat $group/memory.max $group/memory/memory.limit_in_bytes 2>/dev/null)
 case $max in
@@ -21,7 +21,7 @@ esac
 """Sets ``free`` to the KiB left in the container's cgroup (version 1 or 2) or on the node, whichever is less. Errors
 are discarded because only the files of one cgroup version exist."""
 
-LIMIT_MEMORY = """if [ -n "$free" ]; then
+LIMIT_MEMORY_SCRIPT = """if [ -n "$free" ]; then
   ulimit -c 0
   ulimit -v "$((free > 4 ? free * 3 / 4 : 1))" 2>/dev/null || true
 fi

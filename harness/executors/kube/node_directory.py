@@ -118,7 +118,7 @@ class NodeDirectories:
         self._may_create = may_create
         self._reserved: dict[str, ContainerRef] = {}
 
-    def names(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
+    def list_files(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
         """Return the sorted file names, or None if listing failed. ``pods`` are the pods of Kube-OVN's namespace."""
         return self.inspect(node, pods, lambda _name: False).names
 
@@ -191,7 +191,7 @@ class NodeDirectories:
             )
         return result
 
-    def copies(self, node: str, pods: list[Object], names: Sequence[str]) -> tuple[DatabaseCopy, ...] | None:
+    def read_copies(self, node: str, pods: list[Object], names: Sequence[str]) -> tuple[DatabaseCopy, ...] | None:
         """Return the Raft metadata of the database files ``names``, or None if any of them could not be read."""
         readings = self._read_files(node, pods, names)
         if any(isinstance(item, FileProblem) and item.state is not FileState.DAMAGED for item in readings):

@@ -16,12 +16,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
-from harness.cluster.names import COPY
+from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, strip_tool_output
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
-from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
+from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
 from harness.util import private_files
 
@@ -36,17 +36,17 @@ STATUS_TIMEOUT = 2 * APPCTL_TIMEOUT + EXEC_OVERHEAD
 
 BACKUP_TIMEOUT = 600.0
 
-_ALARM = 142
+_TIMEOUT_EXIT_CODE = 142
 """The exit code of ovn-appctl after a timeout: 128 + SIGALRM."""
 
 # Third-party images may lack ovn-appctl. ovs-appctl is the same program.
-_APPCTL = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127; exec "$p" "$@"'
+_APPCTL_SCRIPT = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127; exec "$p" "$@"'
 
 # This script runs all queries for a server in one exec. A server with damaged storage reports a healthy cluster/status,
 # so the storage status is queried too. Old OVS releases reject that query with exit code 2. Any other failure leaves
 # the storage state unknown, and fails the script. A server whose file was replaced keeps using the unlinked old file
 # until it exits.
-_STATUS = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
+_STATUS_SCRIPT = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
 "$p" -T "$1" -t "$2" cluster/status "$3" || exit
 storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
   { echo "the storage status query failed" >&2; exit 1; }
@@ -75,7 +75,7 @@ _OUT_OF_MEMORY = (NO_MEMORY, 134, 137, 139)
 """Exit codes that indicate a lack of memory: ``NO_MEMORY``, or ovsdb-tool dying from SIGABRT, SIGKILL or SIGSEGV."""
 
 # Skip a conversion that is expected to fail, because it would only put the container under memory pressure.
-CHECK_MEMORY = f"""{FREE_MEMORY}
+CHECK_MEMORY = f"""{FREE_MEMORY_SCRIPT}
 if [ "$free" -lt "$((7 * size))" ] 2>/dev/null; then
   echo "not enough memory to convert the database: $((7 * size)) KiB required, $free KiB free" >&2
   exit {NO_MEMORY}
@@ -83,14 +83,14 @@ fi
 """
 
 # Some images lack gzip. The checksum reveals a failure anywhere in the pipes.
-_PACK = "pack() { if command -v gzip >/dev/null; then gzip -c; else cat; fi | base64; }"
+_COMPRESS_SCRIPT = "pack() { if command -v gzip >/dev/null; then gzip -c; else cat; fi | base64; }"
 
 # The file is named after the process, so a concurrent backup can make this one fail, but cannot replace its data.
-_BACKUP = f"""size=$(du -k "$2" | cut -f 1)
+_BACKUP_SCRIPT = f"""size=$(du -k "$2" | cut -f 1)
 {CHECK_MEMORY}
-{LIMIT_MEMORY}
+{LIMIT_MEMORY_SCRIPT}
 {_CHECK_DISK_SPACE}
-{_PACK}
+{_COMPRESS_SCRIPT}
 ovsdb-tool cluster-to-standalone "$1/backup.$$" "$2"
 sha256sum < "$1/backup.$$"
 pack < "$1/backup.$$"
@@ -99,16 +99,16 @@ pack < "$1/backup.$$"
 # Streams the clustered file in constant memory. The server only appends to it, so a prefix is a consistent log. If a
 # compaction replaces the file meanwhile, the length or the checksum does not match.
 _BACKUP_CLUSTERED = f"""set -e
-{_PACK}
+{_COMPRESS_SCRIPT}
 length=$(wc -c < "$1")
 echo "$(head -c "$length" "$1" | sha256sum) $length"
 head -c "$length" "$1" | pack
 """
 
 # An exec cannot signal the end of its input, so the length is passed. $6 is "gzip" if the input is compressed.
-_RESTORE = f"""size=$2
-{FREE_MEMORY}
-{LIMIT_MEMORY}
+_RESTORE_SCRIPT = f"""size=$2
+{FREE_MEMORY_SCRIPT}
+{LIMIT_MEMORY_SCRIPT}
 {_CHECK_DISK_SPACE}
 head -c "$3" >"$1/input"
 [ "$(wc -c <"$1/input")" -eq "$3" ] || {{ echo "the backup arrived truncated" >&2; exit 1; }}
@@ -124,31 +124,31 @@ ovsdb-client --timeout=60 restore "$4" "$5" <"$1/backup"
 
 # This script prints each Raft configuration in the file on its own line, from the snapshot (prev_servers) and from
 # later entries. Entries can be large, so they are filtered on the node.
-_SERVERS = (
-    FREE_MEMORY
-    + LIMIT_MEMORY
+_READ_SERVERS_SCRIPT = (
+    FREE_MEMORY_SCRIPT
+    + LIMIT_MEMORY_SCRIPT
     + r"""grep -aoE '"(prev_servers|servers)":\{("[0-9a-f-]{36}":("[^"]*"|\{[^{}]*\}),?)*\}' "$1"
 """
 )
 
-_SID = re.compile(r'"([0-9a-f-]{36})":(?:"([^"]*)"|(\{[^{}]*\}))')
+_SERVER_ENTRY_PATTERN = re.compile(r'"([0-9a-f-]{36})":(?:"([^"]*)"|(\{[^{}]*\}))')
 
 
-def appctl(database: Database, *command: str) -> list[str]:
+def appctl_command(database: Database, *command: str) -> list[str]:
     """Return the command line that sends an appctl command to the server of ``database`` in its container."""
-    return ["sh", "-c", _APPCTL, "appctl", "-T", str(APPCTL_TIMEOUT), "-t", database.control, *command]
+    return ["sh", "-c", _APPCTL_SCRIPT, "appctl", "-T", str(APPCTL_TIMEOUT), "-t", database.control, *command]
 
 
 def start_status_query(
-    api: ApiServerClient, place: ContainerRef, database: Database, within: float = STATUS_TIMEOUT
+    api: ApiServerClient, container: ContainerRef, database: Database, within: float = STATUS_TIMEOUT
 ) -> ExecJob:
     """Start a query for ``cluster/status`` and the storage status.
 
     This returns immediately, so that many servers can be queried concurrently.
     """
     file = f"/etc/ovn/{database.file}"
-    command = ["sh", "-c", _STATUS, "status", str(APPCTL_TIMEOUT), database.control, database.schema, file]
-    return ExecJob(api, place, command, within)
+    command = ["sh", "-c", _STATUS_SCRIPT, "status", str(APPCTL_TIMEOUT), database.control, database.schema, file]
+    return ExecJob(api, container, command, within)
 
 
 def to_report(node: str, database: Database, result: ExecResult) -> Report:
@@ -168,28 +168,30 @@ def to_reply(result: ExecResult) -> Reply:
     return Reply(0, result.text) if result.ok else Reply(result.code or 1, strip_tool_output(result.text))
 
 
-def send_command(api: ApiServerClient, place: ContainerRef, database: Database, what: str, *command: str) -> Reply:
+def send_command(api: ApiServerClient, container: ContainerRef, database: Database, what: str, *command: str) -> Reply:
     """Send a command to a server, without retrying.
 
     Raises :class:`Inconclusive` if it is unknown whether the server received the command. That happens if the exec
     times out or is interrupted, or if ovn-appctl times out.
     """
-    result = pod_exec.run(api, place, appctl(database, *command), APPCTL_TIMEOUT + EXEC_OVERHEAD)
-    if result.is_outcome_unknown or (result.verdict is ExecOutcome.NONZERO and result.code == _ALARM):
+    result = pod_exec.run(api, container, appctl_command(database, *command), APPCTL_TIMEOUT + EXEC_OVERHEAD)
+    if result.is_outcome_unknown or (result.verdict is ExecOutcome.NONZERO and result.code == _TIMEOUT_EXIT_CODE):
         raise Inconclusive(
-            f"{what} on {place.pod}: {result.error}",
+            f"{what} on {container.pod}: {result.error}",
             why="the server may or may not have received the command",
             todo="check every member with ovnswap status, then rerun the command to resume",
         )
     return to_reply(result)
 
 
-def run(api: ApiServerClient, place: ContainerRef, *command: str) -> Reply:
+def run(api: ApiServerClient, container: ContainerRef, *command: str) -> Reply:
     """Run a short command in the container, with the same timeout as an appctl command."""
-    return to_reply(pod_exec.run(api, place, command, APPCTL_TIMEOUT + EXEC_OVERHEAD))
+    return to_reply(pod_exec.run(api, container, command, APPCTL_TIMEOUT + EXEC_OVERHEAD))
 
 
-def backup(api: ApiServerClient, place: ContainerRef, database: Database, path: Path, scratch: str = COPY) -> Reply:
+def backup(
+    api: ApiServerClient, container: ContainerRef, database: Database, path: Path, scratch: str = COPY_DIRECTORY
+) -> Reply:
     """Copy the database to the standalone file ``path`` and verify its checksum.
 
     If the container lacks the memory for the conversion, the clustered file is copied and converted on this machine.
@@ -197,9 +199,11 @@ def backup(api: ApiServerClient, place: ContainerRef, database: Database, path: 
     name of the temporary directory in the container.
     """
     file = f"/etc/ovn/{database.file}"
-    result = pod_exec.run(api, place, ["sh", "-c", _BACKUP, "backup", f"/etc/ovn/{scratch}", file], BACKUP_TIMEOUT)
+    result = pod_exec.run(
+        api, container, ["sh", "-c", _BACKUP_SCRIPT, "backup", f"/etc/ovn/{scratch}", file], BACKUP_TIMEOUT
+    )
     if is_clustered := result.code in _OUT_OF_MEMORY:
-        result = pod_exec.run(api, place, ["sh", "-c", _BACKUP_CLUSTERED, "backup", file], BACKUP_TIMEOUT)
+        result = pod_exec.run(api, container, ["sh", "-c", _BACKUP_CLUSTERED, "backup", file], BACKUP_TIMEOUT)
     if not result.ok:
         return to_reply(result)
     header, _, body = result.stdout.partition(b"\n")
@@ -207,11 +211,11 @@ def backup(api: ApiServerClient, place: ContainerRef, database: Database, path: 
         content = base64.b64decode(body)
         content = gzip.decompress(content) if content.startswith(b"\x1f\x8b") else content
     except (ValueError, OSError, EOFError, zlib.error) as error:
-        return Reply(1, f"the {database} backup from {place.pod} was corrupted in transit: {error}")
+        return Reply(1, f"the {database} backup from {container.pod} was corrupted in transit: {error}")
     fields = header.decode(errors="replace").split()
     if fields[:1] != [hashlib.sha256(content).hexdigest()] or (is_clustered and fields[-1] != str(len(content))):
         errors = result.stderr.decode(errors="replace").strip()
-        return Reply(1, f"the {database} backup from {place.pod} failed checksum verification {errors}".rstrip())
+        return Reply(1, f"the {database} backup from {container.pod} failed checksum verification {errors}".rstrip())
     if is_clustered:
         content = backup_file.without_partial_record(content)
     try:
@@ -222,13 +226,13 @@ def backup(api: ApiServerClient, place: ContainerRef, database: Database, path: 
             todo="free up space, or choose another directory with --backups",
         ) from None
     if damage := backup_file.find_damage(path, database):
-        return Reply(1, f"the {database} backup from {place.pod} is unreadable: {damage}")
+        return Reply(1, f"the {database} backup from {container.pod} is unreadable: {damage}")
     if is_clustered and (error_text := backup_file.convert_to_standalone(path)):
         api.notify(f"warning: {path} is a clustered file, and must be converted before a restore: {error_text}")
     return Reply(0, str(path))
 
 
-def restore(api: ApiServerClient, place: ContainerRef, database: Database, path: Path) -> Reply:
+def restore(api: ApiServerClient, container: ContainerRef, database: Database, path: Path) -> Reply:
     """Restore the backup ``path`` through the server of ``database``, which applies it in one transaction.
 
     Raises :class:`Inconclusive` if it is unknown whether the transaction was committed.
@@ -237,33 +241,38 @@ def restore(api: ApiServerClient, place: ContainerRef, database: Database, path:
     socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
     size = str(path.stat().st_size // 1024 + 1)
     for encoding, content in (("gzip", gzip.compress(plain)), ("plain", plain)):
-        arguments = f"/etc/ovn/{COPY}", size, str(len(content)), socket, database.schema, encoding
-        result = pod_exec.run(api, place, ["sh", "-c", _RESTORE, "restore", *arguments], BACKUP_TIMEOUT, stdin=content)
+        arguments = f"/etc/ovn/{COPY_DIRECTORY}", size, str(len(content)), socket, database.schema, encoding
+        result = pod_exec.run(
+            api, container, ["sh", "-c", _RESTORE_SCRIPT, "restore", *arguments], BACKUP_TIMEOUT, stdin=content
+        )
         if result.code != NO_GUNZIP:
             break
     if result.is_outcome_unknown:
         why = "the restore is a single transaction, which may or may not have been committed"
         todo = "check the contents of the database, then rerun the command"
-        raise Inconclusive(f"restoring {database} through {place.pod}: {result.error}", why=why, todo=todo)
+        raise Inconclusive(f"restoring {database} through {container.pod}: {result.error}", why=why, todo=todo)
     return to_reply(result)
 
 
-def read_configuration(api: ApiServerClient, place: ContainerRef, database: Database) -> Mapping[str, str]:
+def read_configuration(api: ApiServerClient, container: ContainerRef, database: Database) -> Mapping[str, str]:
     """Return the last Raft configuration in the server's file as full server ID -> address, or {} if it is unreadable.
 
     This is the current configuration unless a new leader truncated its entry (ovsdb/raft.c). It is used only to expand
     the four-digit server IDs in the leader's status.
     """
-    result = run(api, place, "sh", "-c", _SERVERS, "servers", f"/etc/ovn/{database.file}")
+    result = run(api, container, "sh", "-c", _READ_SERVERS_SCRIPT, "servers", f"/etc/ovn/{database.file}")
     return parse_servers(result.text.rpartition("\n")[2]) if result.ok else {}
 
 
 def parse_servers(text: str) -> dict[str, str]:
     """Parse ``"servers":{...}``, in which each value is either an address or an object that contains an address."""
-    return {sid: address or json.loads(details).get("address", "") for sid, address, details in _SID.findall(text)}
+    return {
+        sid: address or json.loads(details).get("address", "")
+        for sid, address, details in _SERVER_ENTRY_PATTERN.findall(text)
+    }
 
 
-def read_ovs_version(api: ApiServerClient, place: ContainerRef) -> str:
+def read_ovs_version(api: ApiServerClient, container: ContainerRef) -> str:
     """Return the OVS version of the pod's ovsdb-server, or "" if it cannot be determined."""
-    match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, place, "ovsdb-server", "--version").text)
+    match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, container, "ovsdb-server", "--version").text)
     return match[1] if match is not None else ""

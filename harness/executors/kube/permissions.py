@@ -18,49 +18,54 @@ from harness.executors.kube.api import ApiServerClient
 class Permission:
     """One RBAC permission.
 
-    ``resource`` can include a subresource after a slash. ``name`` restricts the permission to one object. ``cluster``
-    is true for a cluster-scoped permission, and false for one in Kube-OVN's namespace.
+    ``resource`` can include a subresource after a slash. ``name`` restricts the permission to one object.
+    ``is_cluster_scoped`` is true for a cluster-scoped permission, and false for one in Kube-OVN's namespace.
     """
 
     verb: str
     resource: str
     group: str = ""
     name: str = ""
-    cluster: bool = False
+    is_cluster_scoped: bool = False
 
     def describe(self, namespace: str) -> str:
         """Format the permission as arguments for ``kubectl auth can-i``."""
         resource = f"{self.resource}.{self.group}" if self.group else self.resource
         resource += f"/{self.name}" if self.name and "/" not in self.resource else ""
-        return f"{self.verb} {resource}" + ("" if self.cluster else f" -n {namespace}")
+        return f"{self.verb} {resource}" + ("" if self.is_cluster_scoped else f" -n {namespace}")
 
 
 def _permissions_for_verbs(
     verbs: str, resource: str, group: str = "", *, cluster: bool = False
 ) -> tuple[Permission, ...]:
-    return tuple(Permission(verb, resource, group, cluster=cluster) for verb in verbs.split())
+    return tuple(Permission(verb, resource, group, is_cluster_scoped=cluster) for verb in verbs.split())
 
 
-OBSERVE = (
+OBSERVE_PERMISSIONS = (
     *_permissions_for_verbs("list get", "nodes", cluster=True),
-    Permission("get", "namespaces", name="kube-system", cluster=True),
+    Permission("get", "namespaces", name="kube-system", is_cluster_scoped=True),
     *_permissions_for_verbs("list get", "pods"),
     *_permissions_for_verbs("get create", "pods/exec"),
     *_permissions_for_verbs("list get", "deployments", "apps"),
     *_permissions_for_verbs("list get", "daemonsets", "apps"),
     *_permissions_for_verbs("get", "leases", "coordination.k8s.io"),
 )
-OPERATE = (
-    Permission("patch", "nodes", cluster=True),
+OPERATE_PERMISSIONS = (
+    Permission("patch", "nodes", is_cluster_scoped=True),
     *_permissions_for_verbs("patch delete", "pods"),
     Permission("patch", "deployments", "apps"),
     Permission("patch", "daemonsets", "apps"),
     *_permissions_for_verbs("create update", "leases", "coordination.k8s.io"),
 )
-CLEAN = (*_permissions_for_verbs("create delete", "pods"),)
+CLEAN_PERMISSIONS = (*_permissions_for_verbs("create delete", "pods"),)
 LOG_PERMISSIONS = (Permission("get", "pods/log"),)
 """An optional permission. Without it, a run prints a kubectl command in place of the log of a pod that restarts."""
-ROLES = {"observe": OBSERVE, "operate": OPERATE, "clean": CLEAN, "logs": LOG_PERMISSIONS}
+PERMISSIONS_BY_ROLE = {
+    "observe": OBSERVE_PERMISSIONS,
+    "operate": OPERATE_PERMISSIONS,
+    "clean": CLEAN_PERMISSIONS,
+    "logs": LOG_PERMISSIONS,
+}
 """The permissions by role. ``observe`` reads the cluster, ``operate`` adds what a procedure needs, ``clean`` creates
 helper pods to clear a node's files, and ``logs`` reads pod logs.
 """
@@ -72,7 +77,7 @@ def find_missing(api: ApiServerClient, namespace: str, needs: Iterable[Permissio
     def if_denied(need: Permission) -> Permission | None:
         resource, _, subresource = need.resource.partition("/")
         attributes = {"verb": need.verb, "group": need.group, "resource": resource, "subresource": subresource}
-        attributes |= {"name": need.name, "namespace": "" if need.cluster else namespace}
+        attributes |= {"name": need.name, "namespace": "" if need.is_cluster_scoped else namespace}
         spec = {"resourceAttributes": {key: value for key, value in attributes.items() if value}}
         review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
         response = api.read("access", "create_self_subject_access_review", review)
@@ -87,7 +92,7 @@ def require(api: ApiServerClient, namespace: str, roles: Iterable[str]) -> None:
 
     Raises :class:`Refused`, which lists all missing permissions.
     """
-    if denied := find_missing(api, namespace, [need for role in roles for need in ROLES[role]]):
+    if denied := find_missing(api, namespace, [need for role in roles for need in PERMISSIONS_BY_ROLE[role]]):
         raise Refused(
             f"missing RBAC permissions: {'; '.join(need.describe(namespace) for need in denied)}",
             why="a denied request could stop a run in the middle of a change",

@@ -177,20 +177,20 @@ def _exec_url_path(container: ContainerRef, command: Sequence[str], has_stdin: b
 
 
 def run(
-    api: ApiServerClient, place: ContainerRef, command: Sequence[str], timeout: float, stdin: bytes = b""
+    api: ApiServerClient, container: ContainerRef, command: Sequence[str], timeout: float, stdin: bytes = b""
 ) -> ExecResult:
-    """Run ``command`` in the container ``place`` and wait at most ``timeout`` seconds.
+    """Run ``command`` in the container ``container`` and wait at most ``timeout`` seconds.
 
     Failures are returned in the result, never raised.
     """
-    return ExecJob(api, place, command, timeout, stdin).result()
+    return ExecJob(api, container, command, timeout, stdin).result()
 
 
-def parse_result(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> ExecResult:
+def parse_result(stdout: bytes, stderr: bytes, status: bytes, stream_error: str = "") -> ExecResult:
     """Build the result of an exec from its output and from the Kubernetes Status, which contains the exit code."""
     if not status:
         return ExecResult(
-            ExecOutcome.BROKEN, None, stdout, stderr, broken or "the connection ended without an exit code"
+            ExecOutcome.BROKEN, None, stdout, stderr, stream_error or "the connection ended without an exit code"
         )
     try:
         document = json.loads(status)

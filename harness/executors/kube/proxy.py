@@ -49,7 +49,7 @@ def select_proxy(context: Context) -> Proxy | None:
 
     NO_PROXY applies only to a proxy from the environment. Raises :class:`BadInput` if the proxy's URL is invalid.
     """
-    if url := context.cluster.text("proxy-url"):
+    if url := context.cluster.get_string("proxy-url"):
         return _parse(url, f"proxy-url of {context.cluster.label}")
     server = urlsplit(context.server)
     variable = f"{server.scheme.upper()}_PROXY"

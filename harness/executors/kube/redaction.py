@@ -22,11 +22,11 @@ def register(secret: str) -> None:
             _secrets.add(secret)
 
 
-def one_line(error: object, most: int = 300) -> str:
-    """Format ``error`` as one line of at most ``most`` characters, without any registered secret."""
+def one_line(error: object, max_length: int = 300) -> str:
+    """Format ``error`` as one line of at most ``max_length`` characters, without any registered secret."""
     text = str(error)
     with _lock:
         secrets = sorted(_secrets, key=len, reverse=True)
     for secret in secrets:
         text = text.replace(secret, "[redacted]")
-    return " ".join(text.split())[:most] or type(error).__name__
+    return " ".join(text.split())[:max_length] or type(error).__name__

@@ -158,7 +158,7 @@ class Transport:
         secure: ssl.SSLContext | None = None
         if self.context.is_tls:
             secure = tls.create_context(self.context, credential)
-            name = self.context.cluster.text("tls-server-name") or None
+            name = self.context.cluster.get_string("tls-server-name") or None
             options |= {"ssl_context": secure, "cert_reqs": secure.verify_mode, "server_hostname": name}
         if self.proxy is None:
             return urllib3.PoolManager(**options)

@@ -143,9 +143,9 @@ class Workers:
                 self._on_error(error)
 
 
-def run_into_future(question: Callable[[], T], answer: Future[T]) -> None:
-    """Call ``question``, and store its result or exception in the future ``answer``."""
+def run_into_future(query: Callable[[], T], future: Future[T]) -> None:
+    """Call ``query``, and store its result or exception in the future ``future``."""
     try:
-        answer.set_result(question())
+        future.set_result(query())
     except BaseException as error:
-        answer.set_exception(error)
+        future.set_exception(error)

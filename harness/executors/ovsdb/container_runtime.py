@@ -89,7 +89,7 @@ class ProcessRuntime(BaseRuntime[ProcessMachine, ProcessContainer]):
         if container is None:
             done(None)
         else:
-            self._run_query(container.flags, done)
+            self._run_query(container.leader_flags, done)
 
     # -- links --------------------------------------------------------------------------------------------------
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from fake_raft import file
 
-_HEAD = re.compile(rb"(OVSDB CLUSTER) (\d+) [0-9a-f]{40}\n")
+_RECORD_HEADER_PATTERN = re.compile(rb"(OVSDB CLUSTER) (\d+) [0-9a-f]{40}\n")
 
 
 class Format(Enum):
@@ -83,7 +83,7 @@ def change_ids(path: Path, ids: Mapping[str, str]) -> None:
     for old, new in ids.items():
         content = content.replace(old.encode(), new.encode())
     records, offset = [], 0
-    while head := _HEAD.match(content, offset):
+    while head := _RECORD_HEADER_PATTERN.match(content, offset):
         offset = head.end() + int(head[2])
         record = content[head.end() : offset]
         records.append(b"%s %s %s\n%s" % (head[1], head[2], sha1(record).hexdigest().encode(), record))

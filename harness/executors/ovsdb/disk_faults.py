@@ -29,7 +29,7 @@ FULL_DISK_FILE_LIMIT = 64
 ATTACH_TIMEOUT = 10.0
 """The timeout for strace to attach to a server, in real seconds."""
 
-TOO_LARGE = "write failed (File too large)"
+FILE_TOO_LARGE_MESSAGE = "write failed (File too large)"
 
 RunningServer = tuple[Database, int]
 """The database and process ID of a running ovsdb-server."""
@@ -82,13 +82,13 @@ class FaultyDisk:
     def count_rejected_writes(self) -> int:
         """Return the number of rejected writes, based on the server logs and tool output."""
         logs = (*self._log.glob("ovsdb-server-*.log*"), *self._log.glob("refused-*"))
-        return sum(path.read_text(errors="replace").count(TOO_LARGE) for path in logs)
+        return sum(path.read_text(errors="replace").count(FILE_TOO_LARGE_MESSAGE) for path in logs)
 
-    def record_tool_error(self, words: str) -> None:
-        """Record a rejected write if the tool output ``words`` reports one."""
-        if self.full and "File too large" in words:
+    def record_tool_error(self, description: str) -> None:
+        """Record a rejected write if the tool output ``description`` reports one."""
+        if self.full and "File too large" in description:
             path = self._log / f"refused-{time.monotonic_ns()}"
-            path.write_text(f"{TOO_LARGE}\n")
+            path.write_text(f"{FILE_TOO_LARGE_MESSAGE}\n")
 
     def _file_size(self, database: Database) -> int:
         path = self._databases / database.file

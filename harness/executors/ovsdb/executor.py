@@ -23,7 +23,7 @@ from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
-from harness.cluster.faults import LATENT, NETWORK, Fault, FaultKind
+from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
@@ -53,9 +53,9 @@ def possible_faults(network: HostNetwork) -> frozenset[FaultKind]:
     """Return the fault kinds that ``network`` and this machine support."""
     unsupported: frozenset[FaultKind] = frozenset()
     if not network.supports_partitions:
-        unsupported |= NETWORK
+        unsupported |= NETWORK_FAULTS
     elif not network.supports_delay:
-        unsupported |= NETWORK & LATENT
+        unsupported |= NETWORK_FAULTS & LATENT_FAULTS
     if not can_delay_syncs():
         unsupported |= {FaultKind.SLOW_DISK}
     return frozenset(FaultKind) - unsupported
@@ -80,7 +80,7 @@ QUERY_TIMEOUT = 1.0
 COMMAND_TIMEOUT = 10
 """The timeout for operator commands such as ovs-appctl, in real seconds."""
 
-OVS = "ovs-ovn"
+OVS_DAEMONSET = "ovs-ovn"
 
 __all__ = ["OvsdbExecutor", "describe_missing"]
 
@@ -116,7 +116,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             kube_ovn = kube_ovn_profile(spec.versions.kube_ovn)
         except ValueError as error:
             raise BadInput(str(error)) from None
-        run_directories.sweep()
+        run_directories.remove_abandoned_directories()
         self._owner = os.getpid()
         self._closing = threading.Lock()
         self._cleanup = ExitStack()
@@ -150,7 +150,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         with block_signals():  # A signal before the cleanup is registered would leak the directory.
             self._directory = run_directories.make_run_directory()
             if keep:
-                self._cleanup.callback(run_directories.keep, self._directory)
+                self._cleanup.callback(run_directories.mark_as_kept, self._directory)
             else:
                 self._cleanup.callback(shutil.rmtree, self._directory, ignore_errors=True)
         self._spawner = Spawner(str(self._directory), outlive=keep)
@@ -181,7 +181,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             self.machines.gate = names[0]
             self._install(environment.profile, [host.address for host in hosts])
             self._checker = LeaderChecker(
-                self.kube, self.machines.query_flags, environment.profile, self.machines.hooks()
+                self.kube, self.machines.query_flags, environment.profile, self.machines.leader_checker_hooks()
             )
         timeout = FORMATION_TIMEOUT / self._clock.scale
 
@@ -195,7 +195,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             self.machines.open_gate()
         self.wait(self._has_formed, timeout, "the cluster to form")
         if self.spec.mac_prefix:
-            nb = self.machines.require_machine(names[0]).socket(Database.NB)
+            nb = self.machines.require_machine(names[0]).database_socket_path(Database.NB)
             option = f'options:mac_prefix="{self.spec.mac_prefix}"'
             self._run("ovn-nbctl", f"--db=unix:{nb}", "set", "NB_Global", ".", option)
         self._set_time_origin(self._clock.now())
@@ -205,7 +205,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             return False
         with self.guard():
             containers = list(self.machines.containers.values())
-        flags = self._query_workers.run_all([container.flags for container in containers])
+        flags = self._query_workers.run_all([container.leader_flags for container in containers])
         return any(pod_flags is not None and pod_flags.northd for pod_flags in flags)
 
     # -- time ---------------------------------------------------------------------------------------------------
@@ -258,7 +258,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return self._appctl(self.machines.require_machine(node), database, "cluster/status", database.schema)
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
-        log = log_files.read(self.machines.require_machine(node).file(database))
+        log = log_files.read(self.machines.require_machine(node).database_path(database))
         servers = log.servers if log is not None else {}
         return {sid: self._network.to_displayed_addresses(address) for sid, address in servers.items()}
 
@@ -300,7 +300,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def _send_control_command(self, host: ProcessMachine, database: Database, *command: str) -> Reply:
         """Send a command to a server's control socket. Errors are formatted like those of ovs-appctl."""
-        path = host.control(database)
+        path = host.control_socket_path(database)
         try:
             return Reply(
                 0,
@@ -323,12 +323,15 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         directory.mkdir(exist_ok=True)
         path = directory / f"{via}-{database.file}.{time.time_ns()}.backup"
         reply = self._run(
-            "ovsdb-tool", "cluster-to-standalone", str(path), str(self.machines.require_machine(via).file(database))
+            "ovsdb-tool",
+            "cluster-to-standalone",
+            str(path),
+            str(self.machines.require_machine(via).database_path(database)),
         )
         return Reply(0, str(path)) if reply.ok else reply
 
     def _bootstrap_cluster(self, database: Database, source: str, machine: ProcessMachine) -> Reply:
-        path = machine.file(database)
+        path = machine.database_path(database)
         old = path.with_name(source)
         standalone, new = path.with_suffix(".standalone"), path.with_suffix(".new")
         for leftover in (standalone, new):
@@ -350,15 +353,15 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return Reply(0, backup.name)
 
     def convert_file(self, database: Database, node: str) -> Reply:
-        path = self.machines.require_machine(node).file(database)
+        path = self.machines.require_machine(node).database_path(database)
         return self._run("ovsdb-tool", "cluster-to-standalone", str(path.with_name(database.standalone)), str(path))
 
     def use_converted(self, database: Database, node: str) -> Reply:
-        path = self.machines.require_machine(node).file(database)
+        path = self.machines.require_machine(node).database_path(database)
         return self._run("mv", str(path.with_name(database.standalone)), str(path))
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
-        socket = f"unix:{self.machines.require_machine(via).socket(database)}"
+        socket = f"unix:{self.machines.require_machine(via).database_socket_path(database)}"
         command = ("ovsdb-client", f"--timeout={COMMAND_TIMEOUT}", "restore", socket, database.schema)
         try:
             with path.open("rb") as backup:
@@ -368,14 +371,18 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return _to_reply(done.returncode, done.stdout, done.stderr)
 
     def remove_chassis(self, node: str) -> Reply:
-        via = next((host for host in self.machines.hosts.values() if host.socket(Database.SB).exists()), None)
+        via = next(
+            (host for host in self.machines.hosts.values() if host.database_socket_path(Database.SB).exists()), None
+        )
         if via is None:
             return Reply(1, "no sb server is running")
-        return self._run("env", f"OVN_SB_DB=unix:{via.socket(Database.SB)}", *delete_command(node))
+        return self._run("env", f"OVN_SB_DB=unix:{via.database_socket_path(Database.SB)}", *delete_command(node))
 
     def _appctl(self, host: ProcessMachine, database: Database, *command: str) -> Reply:
         """Run ovs-appctl as an operator would. Raises :class:`Inconclusive` if the server does not respond in time."""
-        return self._run("ovs-appctl", "-T", str(COMMAND_TIMEOUT), "-t", str(host.control(database)), *command)
+        return self._run(
+            "ovs-appctl", "-T", str(COMMAND_TIMEOUT), "-t", str(host.control_socket_path(database)), *command
+        )
 
     def _run(self, *command: str) -> Reply:
         pipe = subprocess.PIPE
@@ -414,7 +421,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         network = self._network
         drop_rules = election_trigger.AppendFilter({db.raft_port: before[db][0] for db in databases}).rules()
         for node in nodes:
-            network.mangle(node, drop_rules)
+            network.set_mangle_rules(node, drop_rules)
             for db in databases:  # Delay this node's election timer, so that one of the other members wins.
                 self._send_control_command(
                     self.machines.require_machine(node), db, "cluster/failure-test", "delay-election"
@@ -422,7 +429,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
         def remove_filter() -> None:
             for node in nodes:
-                network.mangle(node, ())
+                network.set_mangle_rules(node, ())
 
         def has_new_leader() -> bool:
             return any(self._leader(db)[1] > before[db][1] for db in databases)
@@ -441,7 +448,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return address, term
 
     def check_files(self, database: Database) -> Reply | None:
-        paths = [host.file(database) for host in self.machines.hosts.values()]
+        paths = [host.database_path(database) for host in self.machines.hosts.values()]
         return self._run("ovsdb-tool", "check-cluster", *(str(path) for path in paths if path.exists()))
 
     def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:

@@ -200,9 +200,9 @@ def select_markers() -> dict[str, Any]:
     return {"op": "select", "table": MARKER_TABLE, "columns": ["name"], "where": []}
 
 
-def row_names(answer: Iterable[Any]) -> list[str]:
+def row_names(response: Iterable[Any]) -> list[str]:
     """Return the row names from the results of :func:`select_markers` operations."""
-    return [row["name"] for result in answer for row in result["rows"]]
+    return [row["name"] for result in response for row in result["rows"]]
 
 
 def read_all_markers(

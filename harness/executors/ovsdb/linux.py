@@ -41,19 +41,19 @@ def create_netns() -> int:
 
 
 @contextmanager
-def enter_netns(namespace: int | None, home: int | None) -> Iterator[None]:
-    """Run the block in ``namespace``, then switch back to ``home``. If either is None, do not switch.
+def enter_netns(namespace: int | None, original_namespace: int | None) -> Iterator[None]:
+    """Run the block in ``namespace``, then switch back to ``original_namespace``. If either is None, do not switch.
 
     Sockets and processes created in the block remain in the namespace.
     """
-    if namespace is None or home is None:
+    if namespace is None or original_namespace is None:
         yield
         return
     _check_libc_result(_libc.setns(namespace, CLONE_NEWNET), "setns")
     try:
         yield
     finally:
-        _check_libc_result(_libc.setns(home, CLONE_NEWNET), "setns back")
+        _check_libc_result(_libc.setns(original_namespace, CLONE_NEWNET), "setns back")
 
 
 def network_inode(namespace: int) -> int:
@@ -78,14 +78,14 @@ def start_ticks(pid: int) -> int | None:
     return int(fields[19]) if fields[0] not in ("Z", "X") else None
 
 
-def processes_with(variable: str, value: str) -> list[int]:
+def processes_with_variable(variable: str, value: str) -> list[int]:
     """Return the live processes that were started with ``variable=value``, skipping those that cannot be inspected."""
     assignment = f"{variable}={value}".encode()
     pids = _find_processes(lambda entry: assignment in (entry / "environ").read_bytes().split(b"\0"))
     return [pid for pid in pids if start_ticks(pid) is not None]
 
 
-def processes_in(namespaces: Collection[int]) -> list[int]:
+def processes_in_namespaces(namespaces: Collection[int]) -> list[int]:
     """Return the processes in the network namespaces with these inodes, skipping those that cannot be inspected."""
     return _find_processes(lambda entry: (entry / "ns" / "net").stat().st_ino in namespaces) if namespaces else []
 

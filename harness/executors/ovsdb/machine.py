@@ -63,16 +63,16 @@ class ProcessMachine(BaseMachine):
 
     # -- names --------------------------------------------------------------------------------------------------
 
-    def file(self, db: Database) -> Path:
+    def database_path(self, db: Database) -> Path:
         return self.databases / db.file
 
-    def header(self, db: Database) -> Path:
+    def header_path(self, db: Database) -> Path:
         return self.databases / db.header
 
-    def control(self, db: Database) -> Path:
+    def control_socket_path(self, db: Database) -> Path:
         return self.run / f"ovn{db}_db.ctl"
 
-    def socket(self, db: Database) -> Path:
+    def database_socket_path(self, db: Database) -> Path:
         return self.run / f"ovn{db}_db.sock"
 
     @property
@@ -100,7 +100,7 @@ class ProcessMachine(BaseMachine):
 
     def connect_local(self, db: Database, timeout: float) -> jsonrpc.JsonRpcConnection:
         """Connect to this node's server through its Unix socket. Raises OSError."""
-        return jsonrpc.connect_unix(self.socket(db), timeout)
+        return jsonrpc.connect_unix(self.database_socket_path(db), timeout)
 
     def query_server_state(self, db: Database, address: str, timeout: float) -> jsonrpc.ServerState | None:
         """Query the ``_Server`` row of the server at ``address`` from this node, within ``timeout`` real seconds.
@@ -129,7 +129,7 @@ class ProcessMachine(BaseMachine):
         return [path.rename(path.with_name(f"{path.name}.aside-{time.time_ns()}")).name for path in paths]
 
     def damage(self, db: Database) -> bool:
-        path = self.file(db)
+        path = self.database_path(db)
         if not path.exists():
             return False
         path.unlink()  # Create a new file, because a running server keeps writing to the file that it has open.

@@ -16,7 +16,7 @@ from harness.cluster import DATABASES
 from harness.executors.base_runtime import CLIENT, HostPair
 from harness.executors.ovsdb import linux
 from harness.executors.ovsdb.network import HostNetwork
-from harness.executors.ovsdb.packet_delay import QUEUE, DelayQueue
+from harness.executors.ovsdb.packet_delay import NFQUEUE_NUMBER, DelayQueue
 from harness.executors.ovsdb.spawner import Spawner
 
 SUBNET = "10.88.0"
@@ -25,7 +25,7 @@ SUBNET = "10.88.0"
 _RAFT_PORTS_MATCH = "-p tcp -m multiport --ports " + ",".join(str(database.raft_port) for database in DATABASES)
 _DROP_MATCH = f"{_RAFT_PORTS_MATCH} -m statistic --mode nth --every 3 --packet 0 -j DROP"
 _LOSS_RULE = f"-A INPUT {_DROP_MATCH}"
-_DELAY_RULE = f"-A INPUT {_RAFT_PORTS_MATCH} -j NFQUEUE --queue-num {QUEUE} --queue-bypass"
+_DELAY_RULE = f"-A INPUT {_RAFT_PORTS_MATCH} -j NFQUEUE --queue-num {NFQUEUE_NUMBER} --queue-bypass"
 
 
 class NamespaceNetwork(HostNetwork):
@@ -123,13 +123,13 @@ class NamespaceNetwork(HostNetwork):
         self._rebuild_rules(set(self._namespaces))
         return True
 
-    def delay(self, host: str, late: tuple[float, ...]) -> bool:
+    def delay(self, host: str, delays: tuple[float, ...]) -> bool:
         if host in self._delay_queues:
             return False
         connections: dict[tuple[int, ...], float] = {}
 
         def delay_of(ports: tuple[int, int]) -> float:
-            return connections.setdefault(tuple(sorted(ports)), late[len(connections) % len(late)])
+            return connections.setdefault(tuple(sorted(ports)), delays[len(connections) % len(delays)])
 
         with linux.enter_netns(self._namespaces[host], self._home):
             self._delay_queues[host] = DelayQueue(delay_of)
@@ -168,14 +168,16 @@ class NamespaceNetwork(HostNetwork):
         lines = self._spawner.run(command, network=self._namespaces[host]).splitlines()
         return sum(int(line.split()[0]) for line in lines if "statistic" in line)
 
-    def mangle(self, host: str, rules: Iterable[str]) -> None:
+    def set_mangle_rules(self, host: str, rules: Iterable[str]) -> None:
         """Replace the mangle table's rules for incoming packets on ``host``."""
         table = "\n".join(["*mangle", ":INPUT ACCEPT [0:0]", *rules, "COMMIT", ""])
         self._spawner.run(["iptables-restore", "-w"], table, network=self._namespaces[host])
 
     def processes(self) -> list[int]:
         if self._namespaces:
-            return linux.processes_in({linux.network_inode(namespace) for namespace in self._namespaces.values()})
+            return linux.processes_in_namespaces(
+                {linux.network_inode(namespace) for namespace in self._namespaces.values()}
+            )
         return [
             pid for pid, started in self._leftover_processes.items() if started and linux.start_ticks(pid) == started
         ]

@@ -79,10 +79,10 @@ class HostNetwork:
         """Drop every third Raft packet to or from ``host``, and return whether anything changed."""
         raise BadInput("packet loss requires a network namespace for each node", todo="run as root")
 
-    def delay(self, host: str, late: tuple[float, ...]) -> bool:
+    def delay(self, host: str, delays: tuple[float, ...]) -> bool:
         """Delay Raft packets to and from ``host``, and return whether anything changed.
 
-        ``late`` lists delays in real seconds, which are assigned to connections in round-robin order.
+        ``delays`` lists delays in real seconds, which are assigned to connections in round-robin order.
         """
         raise BadInput("packet delay requires a network namespace for each node", todo="run as root")
 
@@ -97,7 +97,7 @@ class HostNetwork:
         """Clear all partitions, packet loss and delays, and return whether any were active."""
         return False
 
-    def mangle(self, host: str, rules: Iterable[str]) -> None:
+    def set_mangle_rules(self, host: str, rules: Iterable[str]) -> None:
         """Replace the mangle table's rules for incoming packets on ``host``. Rules use iptables-restore syntax."""
 
     def processes(self) -> list[int]:

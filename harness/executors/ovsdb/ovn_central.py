@@ -38,7 +38,7 @@ _START_POLL_INTERVAL = 0.005
 _LOG_PREFIX_PATTERN = re.compile(r"^\S+Z\|\d+\|")
 
 
-def schema(db: Database) -> Path:
+def schema_path(db: Database) -> Path:
     return Path("/usr/share/ovn") / f"ovn-{db}.ovsschema"
 
 
@@ -48,18 +48,19 @@ def server_command(host: ProcessMachine, db: Database) -> list[str]:
     return [
         "ovsdb-server",
         *("--no-chdir", "-vconsole:warn", "-vsyslog:off", "-vfile:info", f"--log-file={host.log / name}.log"),
-        f"--remote=punix:{host.socket(db)}",
+        f"--remote=punix:{host.database_socket_path(db)}",
         f"--remote=ptcp:{db.client_port}:[{host.address}]",
-        f"--unixctl={host.control(db)}",
+        f"--unixctl={host.control_socket_path(db)}",
         f"--pidfile={host.run / name}.pid",
-        str(host.file(db)),
+        str(host.database_path(db)),
     ]
 
 
 def northd_command(host: ProcessMachine, addresses: tuple[str, ...]) -> list[str]:
     """Return the ovn-northd command line that connects to ``addresses``, or to the local sockets if there are none."""
     connections = {
-        db: ",".join(raft_address(a, db.client_port) for a in addresses) or f"unix:{host.socket(db)}" for db in Database
+        db: ",".join(raft_address(a, db.client_port) for a in addresses) or f"unix:{host.database_socket_path(db)}"
+        for db in Database
     }
     return [
         "ovn-northd",
@@ -183,13 +184,15 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _health_facts(self, db: Database, timeout: float) -> HealthFacts | None:
         try:
-            text = jsonrpc.send_control_command(self.machine.control(db), "cluster/status", db.schema, timeout=timeout)
+            text = jsonrpc.send_control_command(
+                self.machine.control_socket_path(db), "cluster/status", db.schema, timeout=timeout
+            )
         except (OSError, jsonrpc.Refused):
             return None
         lines = dict(_STATUS_OR_ROLE_PATTERN.findall(text))
         return HealthFacts(lines.get("Status", ""), lines.get("Role", ""))
 
-    def flags(self) -> LeaderFlags | None:
+    def leader_flags(self) -> LeaderFlags | None:
         """Return the leadership flags of this node's servers and northd, as the leader checker sees them.
 
         This call blocks. It returns None if the flags cannot be queried.
@@ -211,7 +214,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         with contextlib.closing(self.machine.connect_local(db, LOCAL_QUERY_TIMEOUT)) as connection:
             return server_state(connection, db, LOCAL_QUERY_TIMEOUT)
 
-    def peers(self, database: Database) -> PeerObservation:
+    def query_peers(self, database: Database) -> PeerObservation:
         """Query the other addresses in NODE_IPS for leaders, and the local server for its member count. This blocks."""
         limit = script.QUERY_TIMEOUT * self._scale
         others = [ip for ip in split_list(self.pod.env.get("NODE_IPS", "")) if ip != self.machine.address]
@@ -221,25 +224,28 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         servers = None
         with contextlib.suppress(OSError, jsonrpc.Refused):
             text = jsonrpc.send_control_command(
-                self.machine.control(database), "cluster/status", database.schema, timeout=LOCAL_QUERY_TIMEOUT
+                self.machine.control_socket_path(database),
+                "cluster/status",
+                database.schema,
+                timeout=LOCAL_QUERY_TIMEOUT,
             )
             servers = len(text.partition("\nServers:\n")[2].splitlines())
         return PeerObservation(database.value, leaders, servers, any(results[ip] in failures for ip in others))
 
     def save_headers(self) -> None:
         for db in DATABASES:
-            log = log_files.read(self.machine.file(db))
+            log = log_files.read(self.machine.database_path(db))
             if log is None or log.format is not log_files.Format.CLUSTERED or self.has_exited:
                 continue
             if log.joined or self._profile.saves_joining_header:
-                self.machine.header(db).write_text(json.dumps({"cluster_id": log.cid or "", "server_id": log.sid}))
+                self.machine.header_path(db).write_text(json.dumps({"cluster_id": log.cid or "", "server_id": log.sid}))
 
     def compact(self) -> None:
         for db in DATABASES:
             process = self.machine.servers.get(db)
             if process is None or not _is_running(process):
                 continue
-            control = self.machine.control(db)
+            control = self.machine.control_socket_path(db)
             try:
                 jsonrpc.send_control_command(control, "ovsdb-server/compact", timeout=LOCAL_QUERY_TIMEOUT)
             except (OSError, jsonrpc.Refused):
@@ -286,7 +292,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         if self.has_exited:
             raise Over
         db = Database(getattr(request, "db", "nb"))  # Some requests do not refer to a database.
-        path = self.machine.header(db) if getattr(request, "header", False) else self.machine.file(db)
+        path = self.machine.header_path(db) if getattr(request, "header", False) else self.machine.database_path(db)
         aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
         match request:
             case script.InspectFile():
@@ -303,12 +309,14 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             case script.FixCluster():
                 return False  # The upstream ovsdb-tool has no fix-cluster command.
             case script.CreateCluster():
-                return self._create_cluster(db, schema(db))
+                return self._create_cluster(db, schema_path(db))
             case script.CreateStandalone():
                 return (
                     ""
                     if path.exists()
-                    else _error_message(self.processes.run_tool("ovsdb-tool", "create", str(path), str(schema(db))))
+                    else _error_message(
+                        self.processes.run_tool("ovsdb-tool", "create", str(path), str(schema_path(db)))
+                    )
                 )
             case script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
                 return self._join(db, remotes, cid, sid)
@@ -330,7 +338,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _file_state(self, db: Database) -> script.FileInspection:
         header = self._read_header(db)
-        path = self.machine.file(db)
+        path = self.machine.database_path(db)
         log = log_files.read(path)
         if log is None:
             return script.FileInspection(script.FileKind.MISSING, header=header)
@@ -354,7 +362,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _read_header(self, db: Database) -> script.RaftHeaderFile | None:
         try:
-            content = self.machine.header(db).read_text(encoding="utf-8")
+            content = self.machine.header_path(db).read_text(encoding="utf-8")
         except OSError:
             return None
         try:
@@ -365,7 +373,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _create_cluster(self, db: Database, contents: Path) -> str:
         timer = f"--election-timer={self._election_timer_ms}"
-        path, local = self.machine.file(db), self.machine.raft_address(db)
+        path, local = self.machine.database_path(db), self.machine.raft_address(db)
         error = _error_message(
             self.processes.run_tool("ovsdb-tool", timer, "create-cluster", str(path), str(contents), local)
         )
@@ -374,13 +382,13 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _apply_id_prefixes(self, db: Database) -> None:
         """Rewrite the IDs in a newly created database file, so that they start with the prefixes in the lab's spec."""
-        if self.machine.first_ids and (log := log_files.read(self.machine.file(db))) is not None:
+        if self.machine.first_ids and (log := log_files.read(self.machine.database_path(db))) is not None:
             generated = {f"{db} server": log.sid, f"{db} cluster": log.cid}
             ids = {uuid: self.machine.apply_id_prefix(kind, uuid) for kind, uuid in generated.items() if uuid}
-            log_files.change_ids(self.machine.file(db), ids)
+            log_files.change_ids(self.machine.database_path(db), ids)
 
     def _join(self, db: Database, remotes: tuple[str, ...], cid: str | None, sid: str | None) -> str:
-        path = self.machine.file(db)
+        path = self.machine.database_path(db)
         path.unlink(missing_ok=True)
         addresses = [raft_address(remote, db.raft_port) for remote in remotes]
         option = [f"--cid={cid}"] if cid else []
@@ -403,10 +411,10 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _start_server(self, db: Database) -> str:
         log_name = f"ovsdb-server-{db}.out"
-        self.machine.control(db).unlink(missing_ok=True)
+        self.machine.control_socket_path(db).unlink(missing_ok=True)
         process = self.machine.servers[db] = self.processes.start(server_command(self.machine, db), log=log_name)
         self.machine.disk.attach_tracer(db, process.pid)
-        error = await_started(process, self.machine.control(db), self.machine.log / log_name)
+        error = await_started(process, self.machine.control_socket_path(db), self.machine.log / log_name)
         if self.has_exited:
             raise Over
         return error
@@ -478,7 +486,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         """
         probe = max(MIN_PROBE_INTERVAL_MS, round(NORTHD_PROBE_INTERVAL_MS * self._scale))
         for db in DATABASES:
-            command = (f"ovn-{db}ctl", "--no-leader-only", f"--db=unix:{self.machine.socket(db)}", "init")
+            command = (f"ovn-{db}ctl", "--no-leader-only", f"--db=unix:{self.machine.database_socket_path(db)}", "init")
             options = ("--", "set", "NB_Global", ".", f"options:northd_probe_interval={probe}")
             output = self.processes.run_tool(*command, *(options if db is Database.NB else ()), patience=None)
             if db.value in databases and (error := _error_message(output)):

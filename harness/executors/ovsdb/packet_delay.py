@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-QUEUE = 1
+NFQUEUE_NUMBER = 1
 """The netfilter queue number. Each network namespace has its own set of queues."""
 
 _NETLINK_NETFILTER = 12
@@ -40,7 +40,7 @@ def parse_ports(packet: bytes) -> tuple[int, int]:
 
 
 class DelayQueue:
-    """A thread that delays the packets sent to :data:`QUEUE` by the time that ``delay_of`` returns.
+    """A thread that delays the packets sent to :data:`NFQUEUE_NUMBER` by the time that ``delay_of`` returns.
 
     Create it inside the target network namespace, because its socket belongs to that namespace. It runs until
     :meth:`stop`. The constructor raises OSError if the kernel lacks NFQUEUE support. ``delayed_count`` is the number of
@@ -82,7 +82,7 @@ class DelayQueue:
     def _send(self, message: int, flags: int, kind: int, value: bytes) -> None:
         attribute = struct.pack("=HH", 4 + len(value), kind) + value
         attribute += b"\0" * (-len(attribute) % 4)
-        body = struct.pack("!BBH", 0, 0, QUEUE) + attribute
+        body = struct.pack("!BBH", 0, 0, NFQUEUE_NUMBER) + attribute
         self._socket.send(struct.pack("=IHHII", 16 + len(body), message, flags, 0, 0) + body)
 
     def _work(self) -> None:

@@ -14,7 +14,7 @@ from fake_raft.file import RecordBody, parse_records, scan_records
 from fake_raft.file_records import parse_header
 from fake_raft.process import ProcessStarted
 from harness.cluster import DATABASES, Database
-from harness.cluster.raft_events import EventSource, RaftEvent, Rewritten
+from harness.cluster.raft_events import EventSource, FileRewritten, RaftEvent
 from harness.executors.ovsdb.container_runtime import ProcessRuntime
 from harness.executors.sim.raft_events import FACT_CONVERTERS, to_opened_event
 
@@ -31,7 +31,7 @@ class ClusterFileReader:
         for node, host in self._machines.hosts.items():
             for database in DATABASES:
                 if (node, database) not in self._readers:
-                    self._readers[node, database] = DatabaseFileReader(database, node, host.file(database))
+                    self._readers[node, database] = DatabaseFileReader(database, node, host.database_path(database))
                 yield from self._readers[node, database].read_events(at)
 
     def close(self) -> None:
@@ -99,4 +99,4 @@ class DatabaseFileReader:
         opened = to_opened_event(ProcessStarted(header, tuple(parse_records(others))))
         is_same_server = source == self._source and not opened.joining
         self._source = source
-        yield RaftEvent(at, source, Rewritten(opened.contents) if is_same_server else opened)
+        yield RaftEvent(at, source, FileRewritten(opened.contents) if is_same_server else opened)

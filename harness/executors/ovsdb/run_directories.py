@@ -37,12 +37,12 @@ def make_run_directory() -> Path:
     return Path(tempfile.mkdtemp(prefix=prefix, dir=base_directory()))
 
 
-def keep(directory: Path) -> None:
+def mark_as_kept(directory: Path) -> None:
     """Mark ``directory`` so that later runs do not remove it or kill its processes."""
     (directory / KEEP_MARKER).touch()
 
 
-def sweep() -> tuple[Path, ...]:
+def remove_abandoned_directories() -> tuple[Path, ...]:
     """Remove this user's abandoned run directories and their processes, and return the removed paths."""
     removed = []
     for directory in sorted(base_directory().glob("ovnswap-*")):
@@ -75,7 +75,7 @@ def kill_run_processes(directory: Path) -> None:
 
 def find_run_processes(directory: Path) -> list[int]:
     """Return the IDs of a run's live processes."""
-    return linux.processes_with(RUN_VARIABLE, str(directory))
+    return linux.processes_with_variable(RUN_VARIABLE, str(directory))
 
 
 def _is_abandoned(directory: Path) -> bool:

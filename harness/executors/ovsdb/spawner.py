@@ -107,10 +107,10 @@ class Spawner:
             self._home = None
 
 
-def collect_output(process: subprocess.Popen[bytes], patience: float | None) -> tuple[bytes, bytes]:
-    """Return the process's stdout and stderr. The process is killed after ``patience`` real seconds."""
+def collect_output(process: subprocess.Popen[bytes], timeout: float | None) -> tuple[bytes, bytes]:
+    """Return the process's stdout and stderr. The process is killed after ``timeout`` real seconds."""
     try:
-        return process.communicate(timeout=patience)
+        return process.communicate(timeout=timeout)
     except subprocess.TimeoutExpired:
         process.kill()
         return process.communicate()

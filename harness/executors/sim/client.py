@@ -148,11 +148,11 @@ class SimulatedClient:
         if self._can_skip(self._last_write_at) and self._has_normal_latency():
             acknowledged = self._now() + self._nb_latency
             self._skipped_writes.append((acknowledged, acknowledged + self._sb_delay))
-            self._clock.post(self._nb_latency + WRITE_INTERVAL, self._write)
+            self._clock.call_after(self._nb_latency + WRITE_INTERVAL, self._write)
             return
         server = self._leader(Database.NB)
         if server is None:
-            self._clock.post(RETRY_DELAY, self._write)
+            self._clock.call_after(RETRY_DELAY, self._write)
             return
         self._serial += 1
         row = f"m{self._serial}"
@@ -184,7 +184,7 @@ class SimulatedClient:
         if self._timer is not None:
             self._timer.cancel()
         self._current = None
-        self._clock.post(delay, self._write)
+        self._clock.call_after(delay, self._write)
 
     # -- reading ------------------------------------------------------------------------------------------------
 
@@ -197,7 +197,7 @@ class SimulatedClient:
             rows = self._read_rows(Database.SB)
             if rows and self._unseen:
                 self._record_visible_rows(rows)
-        self._clock.post(RETRY_DELAY, self._read)
+        self._clock.call_after(RETRY_DELAY, self._read)
 
     def _record_visible_rows(self, rows: tuple[str, ...]) -> None:
         """Record which of the pending rows have appeared in sb.

@@ -21,7 +21,7 @@ from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.sim import database_files, message_trace
 from harness.executors.sim.client import SimulatedClient
 from harness.executors.sim.container_runtime import SimulatedRuntime
-from harness.executors.sim.machine import MICRO, SecondsClock, SharedSimState, SimulatedMachine
+from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
 from harness.executors.sim.northd import Northd
 from harness.executors.sim.raft_events import JournalReader
 from harness.tape import Tape
@@ -34,7 +34,7 @@ RESTORE_TIMEOUT = 10.0
 
 RESPONSE_POLL_INTERVAL = 0.1
 
-UNREACHABLE = "ovs-appctl: cannot connect to the server's control socket"
+UNREACHABLE_MESSAGE = "ovs-appctl: cannot connect to the server's control socket"
 
 
 class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
@@ -63,7 +63,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         self._client = SimulatedClient(self.machines, self._clock, self.now, self._client_addresses, event_count)
         self._journal: JournalReader | None = None
         self._cached_view: tuple[tuple[int, int, int], ClusterView] | None = None
-        self._checker = LeaderChecker(self.kube, self._query_leader_flags, kube_ovn, self.machines.hooks())
+        self._checker = LeaderChecker(
+            self.kube, self._query_leader_flags, kube_ovn, self.machines.leader_checker_hooks()
+        )
         self._form_cluster(kube_ovn)
 
     def _form_cluster(self, kube_ovn: KubeOvnProfile) -> None:
@@ -98,7 +100,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
 
     def sleep(self, seconds: float) -> None:
         self._cached_view = None
-        self._raft_clock.run_until(self._raft_clock.now + round(seconds * MICRO))
+        self._raft_clock.run_until(self._raft_clock.now + round(seconds * MICROSECONDS_PER_SECOND))
 
     def close(self) -> None:
         self.kube.close()
@@ -119,7 +121,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         The view is cached until something can have changed, because steps, checkers and waits often poll at the same
         simulated time.
         """
-        moment = self._raft_clock.events, self._raft_clock.posted, self.kube.store.version
+        moment = self._raft_clock.event_count, self._raft_clock.posted, self.kube.store.version
         if self._cached_view is None or self._cached_view[0] != moment:
             self._cached_view = moment, super().view()
         return self._cached_view[1]
@@ -131,7 +133,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         machine = self.machines.find_by_name(node) or self._machine(node)
         server = machine.server(database)
         if server is None or server.paused or not machine.powered:
-            return Report(node, database, None, UNREACHABLE)
+            return Report(node, database, None, UNREACHABLE_MESSAGE)
         status = server.status()
         if status is None:
             return Report(node, database, None, server.error)
@@ -192,14 +194,14 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     def send_command(self, database: Database, node: str, *command: str) -> Reply:
         process = self._machine(node).server(database)
         if process is None or process.paused:
-            return Reply(1, UNREACHABLE)
+            return Reply(1, UNREACHABLE_MESSAGE)
         is_kick = command[0] == "cluster/kick"
         reply = process.kick(command[2]) if is_kick else process.transfer_leadership()
         return Reply(reply.code, reply.text)
 
     def backup(self, database: Database, via: str) -> Reply:
         if self._machine(via).server(database) is None:
-            return Reply(1, UNREACHABLE)
+            return Reply(1, UNREACHABLE_MESSAGE)
         return Reply(0, f"simulated/{via}/{database.file}.backup")
 
     def _bootstrap_cluster(self, database: Database, source: str, machine: SimulatedMachine) -> Reply:
@@ -212,7 +214,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         """
         server = self._machine(via).server(database)
         if server is None or server.paused:
-            return Reply(1, UNREACHABLE)
+            return Reply(1, UNREACHABLE_MESSAGE)
         results: list[bool | None] = []
         done = results.append
         server.execute(f"restored-{path.name}", done)
@@ -221,7 +223,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             self.sleep(RESPONSE_POLL_INTERVAL)
         if results and results[0]:
             return Reply(0, "")
-        server.hang_up(done)
+        server.disconnect_client(done)
         return Reply(1, "the server did not respond" if server.alive else "the server has exited")
 
     def convert_file(self, database: Database, node: str) -> Reply:

@@ -20,7 +20,7 @@ from harness.executors.base_runtime import BaseMachine
 from harness.executors.sim import database_files
 from harness.tape import Tape
 
-MICRO = 1_000_000
+MICROSECONDS_PER_SECOND = 1_000_000
 
 
 class SecondsClock:
@@ -30,14 +30,14 @@ class SecondsClock:
         self._clock = clock
 
     def now(self) -> float:
-        return self._clock.now / MICRO
+        return self._clock.now / MICROSECONDS_PER_SECOND
 
     def call_later(self, delay: float, callback: Callable[[], object]) -> Timer:
-        return self._clock.call_later(round(delay * MICRO), callback)
+        return self._clock.call_later(round(delay * MICROSECONDS_PER_SECOND), callback)
 
-    def post(self, delay: float, callback: Callable[[], object]) -> None:
+    def call_after(self, delay: float, callback: Callable[[], object]) -> None:
         """Schedule a callback that cannot be canceled, at half the cost of :meth:`call_later`."""
-        self._clock.post(self._clock.now + round(delay * MICRO), call, callback)
+        self._clock.call_at(self._clock.now + round(delay * MICROSECONDS_PER_SECOND), call, callback)
 
 
 @dataclass(slots=True)
@@ -332,7 +332,7 @@ class SimulatedMachine(BaseMachine):
 
     def _apply_disk_faults(self, disk: Disk) -> None:
         disk.full = self.full
-        disk.slow_us = round(self.sync_delay * MICRO)
+        disk.slow_us = round(self.sync_delay * MICROSECONDS_PER_SECOND)
         if (disk.last_stored_copy is not None) != self.loses_writes:
             disk.set_forgetful(self.loses_writes)
 

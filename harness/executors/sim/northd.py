@@ -10,7 +10,7 @@ from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import SecondsClock, SimulatedMachine
 from harness.executors.sim.ovn_central import SimulatedContainer
 
-PERIOD = 0.5
+POLL_INTERVAL = 0.5
 """The interval between polls of nb, in seconds."""
 
 RESEND_TIMEOUT = 5.0
@@ -36,10 +36,10 @@ class Northd:
         """The cached leaders, with the servers' event count at which they were determined."""
 
     def run(self) -> None:
-        """Poll nb now, and again every :data:`PERIOD` seconds."""
+        """Poll nb now, and again every :data:`POLL_INTERVAL` seconds."""
         if self._idle != self._machines.world.network.changes:
             self._tick()
-        self._clock.post(PERIOD, self.run)
+        self._clock.call_after(POLL_INTERVAL, self.run)
 
     def active(self) -> SimulatedContainer | None:
         """Return the container whose northd holds the lock, or None."""

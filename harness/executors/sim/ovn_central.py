@@ -13,7 +13,7 @@ from fake_kube.start_script import HealthFacts, is_central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
-from harness.executors.sim.machine import MICRO, SimulatedMachine
+from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SimulatedMachine
 
 if TYPE_CHECKING:
     from fake_kube.objects import Pod
@@ -89,7 +89,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
 
     # -- the leader checker -------------------------------------------------------------------------------------
 
-    def peers(self, database: Database) -> PeerObservation:
+    def query_peers(self, database: Database) -> PeerObservation:
         """Query the servers at the other addresses in NODE_IPS."""
         leaders, has_failed_query = [], False
         for address in split_list(self.pod.env.get("NODE_IPS", "")):
@@ -179,7 +179,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
             return script.FileInspection(script.FileKind.STANDALONE, header=header)
         if disk is None:
             return script.FileInspection(script.FileKind.MISSING, header=header)
-        age = (self.machine.world.clock.now - disk.birth_us) / MICRO
+        age = (self.machine.world.clock.now - disk.birth_us) / MICROSECONDS_PER_SECOND
         return script.FileInspection(
             script.FileKind.CLUSTERED,
             joined=not disk.joining,

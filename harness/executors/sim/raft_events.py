@@ -10,21 +10,21 @@ from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, Note
 from fake_raft.process import Journal, ProcessStarted, ProcessStopped
 from fake_raft.state import Rewrite
 from harness.cluster.raft_events import (
-    Appended,
-    Committed,
-    Contents,
+    EntriesCommitted,
+    EntryAppended,
     EventSource,
-    Fact,
-    Led,
-    Left,
-    Opened,
+    FileContents,
+    FileOpened,
+    FileRewritten,
+    LeaderRecorded,
+    LeftCluster,
+    ProcessExited,
     RaftEvent,
-    Rewritten,
-    Stopped,
-    Term,
+    RaftEventData,
+    TermRecorded,
     replay_events,
 )
-from harness.executors.sim.machine import MICRO
+from harness.executors.sim.machine import MICROSECONDS_PER_SECOND
 
 
 class JournalReader:
@@ -42,12 +42,12 @@ class JournalReader:
         for at, process, record in self.journal:
             fact = FACT_CONVERTERS[type(record)](record)
             if fact is not None:
-                events.append(RaftEvent(at / MICRO - origin, self._source(process), fact))
+                events.append(RaftEvent(at / MICROSECONDS_PER_SECOND - origin, self._source(process), fact))
         self.journal.clear()
         return events
 
 
-def _to_append_event(record: EntryRecord) -> Appended:
+def _to_append_event(record: EntryRecord) -> EntryAppended:
     index, (term, data, servers, timer, eid) = record
     if eid is not None:
         data = eid
@@ -55,35 +55,35 @@ def _to_append_event(record: EntryRecord) -> Appended:
         data = f"timer {timer}"
     elif servers is not None:
         data = f"servers {','.join(sorted(servers))}"
-    return Appended(index, term, data, servers)
+    return EntryAppended(index, term, data, servers)
 
 
-def contents(header: Header, records: Iterable[Record]) -> Contents:
+def to_file_contents(header: Header, records: Iterable[Record]) -> FileContents:
     """Return the contents of the file that consists of ``header`` and ``records``."""
     facts = (FACT_CONVERTERS[type(record)](record) for record in records)
     present = (fact for fact in facts if fact is not None)
     return replay_events(header.cid, header.prev_index, header.prev_term, dict(header.servers), present)
 
 
-def to_opened_event(what: ProcessStarted) -> Opened:
+def to_opened_event(what: ProcessStarted) -> FileOpened:
     """Return the event for a process opening its file. For a joining server, only the header is read."""
     header = what.header
     records: Iterable[Record] = () if header.joining else what.records
-    return Opened(header.address, header.joining, header.remotes, contents(header, records))
+    return FileOpened(header.address, header.joining, header.remotes, to_file_contents(header, records))
 
 
-def _to_stopped_event(ended: ProcessStopped) -> Stopped:
+def _to_stopped_event(ended: ProcessStopped) -> ProcessExited:
     lost = (FACT_CONVERTERS[type(record)](record) for record in ended.lost)
-    return Stopped(tuple(fact for fact in lost if fact is not None), ended.term, ended.vote)  # type: ignore[misc]
+    return ProcessExited(tuple(fact for fact in lost if fact is not None), ended.term, ended.vote)  # type: ignore[misc]
 
 
-FACT_CONVERTERS: dict[type, Callable[[Any], Fact | None]] = {
+FACT_CONVERTERS: dict[type, Callable[[Any], RaftEventData | None]] = {
     EntryRecord: _to_append_event,
-    CommitRecord: lambda record: Committed(record.position),
-    TermRecord: lambda record: Term(record.term, record.vote),
-    LeaderRecord: lambda record: Led(record.term, record.sid),
-    NoteRecord: lambda record: Left() if record.note == "left" else None,
-    Rewrite: lambda effect: Rewritten(contents(effect.header, effect.records)),
+    CommitRecord: lambda record: EntriesCommitted(record.position),
+    TermRecord: lambda record: TermRecorded(record.term, record.vote),
+    LeaderRecord: lambda record: LeaderRecorded(record.term, record.sid),
+    NoteRecord: lambda record: LeftCluster() if record.note == "left" else None,
+    Rewrite: lambda effect: FileRewritten(to_file_contents(effect.header, effect.records)),
     ProcessStarted: to_opened_event,
     ProcessStopped: _to_stopped_event,
 }

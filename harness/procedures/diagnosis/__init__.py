@@ -28,17 +28,17 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
     return tuple(sorted(specific, key=lambda check: check.verdict != REFUSED))
 
 
-def blocking_findings(view: ClusterView, own: Iterable[str], files: Files | None = None) -> list[Finding]:
-    """Return the findings that block a plan which adds or removes the hosts in ``own``.
+def blocking_findings(view: ClusterView, own_hosts: Iterable[str], files: Files | None = None) -> list[Finding]:
+    """Return the findings that block a plan which adds or removes the hosts in ``own_hosts``.
 
     A finding that concerns only these hosts is omitted because the plan fixes it, unless it blocks all plans. ``files``
     contains the inspected database directories, by node.
     """
-    changed_hosts = frozenset(own)
+    changed_hosts = frozenset(own_hosts)
     detected = [
         Finding(condition, check)
         for condition in CATALOGUE
-        if not condition.general
+        if not condition.has_plan_check
         for check in condition.detect(view, files)
     ]
     refused = (finding for finding in detected if finding.check.verdict == REFUSED)

@@ -16,7 +16,7 @@ See the ``host-config-ovn`` volume mount in Kube-OVN's chart.
 """
 
 
-def namespaced(view: ClusterView) -> str:
+def kubectl_with_namespace(view: ClusterView) -> str:
     return f"-n {word(view.namespace)}"
 
 
@@ -27,7 +27,9 @@ def pod_on(view: ClusterView, node: str) -> Expression:
         return Expression(word(pod.name))
     field = "status.podIP" if is_ip(node) else "spec.nodeName"
     where = f"-l app={CENTRAL} --field-selector={field}={word(node)}"
-    return Expression(f"$(kubectl get pod {namespaced(view)} {where} -o jsonpath='{{.items[0].metadata.name}}')")
+    return Expression(
+        f"$(kubectl get pod {kubectl_with_namespace(view)} {where} -o jsonpath='{{.items[0].metadata.name}}')"
+    )
 
 
 def in_pod(view: ClusterView, node: str, command: str) -> str:
@@ -43,7 +45,7 @@ def query_status(view: ClusterView, database: Database, node: str) -> str:
 def save_file(view: ClusterView, database: Database, node: str) -> str:
     """Return a command that copies the unmodified database file out of the cluster."""
     source = f"{pod_on(view, node)}:{DIRECTORY_IN_POD}/{database.file}"
-    return f"kubectl cp {namespaced(view)} -c {CENTRAL} {source} {word(f'./{node}-{database.file}')}"
+    return f"kubectl cp {kubectl_with_namespace(view)} -c {CENTRAL} {source} {word(f'./{node}-{database.file}')}"
 
 
 def set_files_aside(view: ClusterView, database: Database, node: str) -> tuple[str, ...]:
@@ -71,7 +73,7 @@ def _command_on_machine(view: ClusterView, database: Database, node: str, comman
 def print_directory(view: ClusterView) -> str:
     """Return a command that prints the path of the database directory on the nodes."""
     path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
-    return f"kubectl get deployment {CENTRAL} {namespaced(view)} -o jsonpath='{path}'  # prints DIRECTORY"
+    return f"kubectl get deployment {CENTRAL} {kubectl_with_namespace(view)} -o jsonpath='{path}'  # prints DIRECTORY"
 
 
 def log(view: ClusterView, node: str) -> str:
@@ -81,21 +83,21 @@ def log(view: ClusterView, node: str) -> str:
     """
     pod = view.central_pod(node)
     previous = " --previous" if pod is not None and pod.restarts and not pod.ready else ""
-    return f"kubectl logs {namespaced(view)} {pod_on(view, node)} -c {CENTRAL} --tail=50{previous}"
+    return f"kubectl logs {kubectl_with_namespace(view)} {pod_on(view, node)} -c {CENTRAL} --tail=50{previous}"
 
 
-def server_log(view: ClusterView, database: Database, node: str) -> str:
+def server_log_command(view: ClusterView, database: Database, node: str) -> str:
     """Return a command that prints the end of the database server's log on ``node``."""
     return in_pod(view, node, f"tail -n 50 /var/log/ovn/ovsdb-server-{database}.log")
 
 
-def restart(view: ClusterView, node: str, kept: Sequence[Database] = ()) -> str:
+def restart_command(view: ClusterView, node: str, kept_databases: Sequence[Database] = ()) -> str:
     """Return a command that restarts the pod on ``node`` by deleting it.
 
-    The command first verifies the files of the databases in ``kept``, which the servers will reuse (see
+    The command first verifies the files of the databases in ``kept_databases``, which the servers will reuse (see
     :func:`lines.restart`).
     """
-    return lines.restart(view, pod_on(view, node), kept)
+    return lines.restart_command(view, pod_on(view, node), kept_databases)
 
 
 def wait_for_member(view: ClusterView, database: Database, host: str) -> str:

@@ -26,21 +26,22 @@ class Condition:
 
     Attributes:
         find: A function that yields a :data:`Observation` for each occurrence of the condition.
-        forbids: Whether the condition blocks plans.
-        explains: The IDs of less specific findings, which this one suppresses for the same hosts and databases.
-        general: Whether plans cover the condition in their own checks (:mod:`.plan_checks`), which take the plan's
+        blocks_plans: Whether the condition blocks plans.
+        suppressed_ids: The IDs of less specific findings, which this one suppresses for the same hosts and databases.
+        has_plan_check: Whether plans cover the condition in their own checks (:mod:`.plan_checks`), which take the
+        plan's
             target nodes into account.
     """
 
     id: str
     find: Callable[[ClusterView, Files], Iterable[Check]]
-    forbids: bool = True
-    explains: tuple[str, ...] = ()
-    general: bool = False
+    blocks_plans: bool = True
+    suppressed_ids: tuple[str, ...] = ()
+    has_plan_check: bool = False
 
     def detect(self, view: ClusterView, files: Files | None = None) -> list[Check]:
         """Detect this condition in ``view``. Each result gets the condition's ID and verdict unless it has its own."""
-        verdict = REFUSED if self.forbids else WARN
+        verdict = REFUSED if self.blocks_plans else WARN
         checks = self.find(view, files or {})
         return [replace(check, id=check.id or self.id, verdict=check.verdict or verdict) for check in checks]
 
@@ -59,7 +60,7 @@ class Finding:
 
     def explains(self, other: Check) -> bool:
         """Return whether this finding makes the more general check ``other`` redundant for its hosts and databases."""
-        if other is self.check or other.id not in self.condition.explains:
+        if other is self.check or other.id not in self.condition.suppressed_ids:
             return False
         hosts, databases = self.check.hosts, self.check.databases
         same_hosts = not hosts or (bool(other.hosts) and set(other.hosts) <= set(hosts))

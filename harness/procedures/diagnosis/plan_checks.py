@@ -19,14 +19,14 @@ from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import has_tag, tag
 
 
-def check_quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
-    """Check that each database keeps quorum after removing each host in ``leavers`` (Q-STRICT).
+def check_quorum(view: ClusterView, departing_hosts: Iterable[str]) -> list[Check]:
+    """Check that each database keeps quorum after removing each host in ``departing_hosts`` (Q-STRICT).
 
     OVSDB does not check this itself.
     """
     checks = []
     for database in DATABASES:
-        for host in leavers:
+        for host in departing_hosts:
             safe, members, live, needed = health.removal_keeps_quorum(view, database, host)
             seen = f"{database}: after removing {host}: {members} members, {live} live, {needed} needed"
             if safe:
@@ -216,12 +216,14 @@ def check_drift(view: ClusterView) -> list[Check]:
     return [Check("DRIFT", WARN, seen, "Kube-OVN does not keep these settings in sync", hosts=about)]
 
 
-def check_incomplete_changes(view: ClusterView, own: Iterable[str]) -> list[Check]:
-    """Check that Raft and NODE_IPS agree on every host except those in ``own``, which the plan changes (HALFWAY)."""
+def check_incomplete_changes(view: ClusterView, own_hosts: Iterable[str]) -> list[Check]:
+    """Check that Raft and NODE_IPS agree on every host except those in ``own_hosts``, which the plan changes
+    (HALFWAY).
+    """
     listed = set(view.node_ips)
     configured = health.all_member_hosts(view)
     checks = []
-    for host in sorted((listed ^ configured) - set(own)) if listed and configured else ():
+    for host in sorted((listed ^ configured) - set(own_hosts)) if listed and configured else ():
         mismatch = "is in NODE_IPS but is not a member" if host in listed else "is a member but is not in NODE_IPS"
         why = "an earlier change is incomplete, and two changes cannot safely overlap"
         checks.append(Check("HALFWAY", REFUSED, f"{view.name_at(host)} {mismatch}", why, hosts=(host,)))
@@ -232,17 +234,17 @@ def _format_hosts(hosts: set[str]) -> str:
     return ",".join(sorted(hosts)) or "nothing"
 
 
-def check_pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> list[Check]:
+def check_pods(view: ClusterView, ignore: Iterable[str] = (), old_node: str = "") -> list[Check]:
     """Check that every ovn-central pod is Ready, so that a rollout can be controlled (PODS).
 
-    Pods on the nodes in ``ignore`` are exempt. ``leaver`` names an old node that is down. If it was drained or its Node
-    was deleted, its replacement pod is also exempt, because that pod cannot be scheduled until the plan has run.
+    Pods on the nodes in ``ignore`` are exempt. ``old_node`` names an old node that is down. If it was drained or its
+    Node was deleted, its replacement pod is also exempt, because that pod cannot be scheduled until the plan has run.
     """
     skipped = frozenset(ignore)
     central = view.workload(CENTRAL)
     # An interrupted run can leave an extra replica.
     has_extra_replica = central is not None and central.replicas > len(view.labelled())
-    has_extra_replica |= bool(leaver) and not any(p.active and p.node == leaver for p in view.pods_of(CENTRAL))
+    has_extra_replica |= bool(old_node) and not any(p.active and p.node == old_node for p in view.pods_of(CENTRAL))
     here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
     waiting = [pod.name for pod in here if pod.node is None and pod.phase == "Pending"]
     # Each member that has lost its node and its pod leaves one pod Pending until the member is replaced.
@@ -291,21 +293,21 @@ def check_rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
     return [Check("ROLLOUT", REFUSED, seen, why, f"wait for it to finish: {resume}kubectl rollout status {at}")]
 
 
-def check_old_node_starting(view: ClusterView, after: tuple[str, ...], leaver: Node) -> list[Check]:
+def check_old_node_starting(view: ClusterView, after: tuple[str, ...], old_node: Node) -> list[Check]:
     """Refuse to kick an old node that appears dead only because its pod was just replaced and is starting (ROLLOUT).
 
     The check is skipped once the node has been kicked from a database. For ``after``, see :func:`check_rollout`.
     """
-    if any(leaver.address not in health.member_hosts(view, database) for database in DATABASES):
+    if any(old_node.address not in health.member_hosts(view, database) for database in DATABASES):
         return []
-    if view.node_ips == after or not leaver.ready or leaver not in view.labelled() or not _is_fresh(view, leaver):
+    if view.node_ips == after or not old_node.ready or old_node not in view.labelled() or not _is_fresh(view, old_node):
         return []
     fallback = (
         "if it never becomes Ready, remove the node's label and try again: "
-        f"kubectl label node {leaver.name} {view.label[0]}-"
+        f"kubectl label node {old_node.name} {view.label[0]}-"
     )
     seen, why = (
-        f"the pod on {leaver.name} is still starting",
+        f"the pod on {old_node.name} is still starting",
         "its servers are not necessarily dead, and may be back shortly",
     )
     return [Check("ROLLOUT", REFUSED, seen, why, f"wait until it is Ready; {fallback}")]
@@ -399,20 +401,24 @@ def _check_not_kicked(view: ClusterView, node: Node) -> Check | None:
     )
 
 
-def check_first_address(view: ClusterView, wanted: tuple[str, ...]) -> list[Check]:
-    """Check that the first address in ``wanted`` is a member of both databases (FIRST).
+def check_first_address(view: ClusterView, desired_node_ips: tuple[str, ...]) -> list[Check]:
+    """Check that the first address in ``desired_node_ips`` is a member of both databases (FIRST).
 
     Only the first address in NODE_IPS may bootstrap a cluster, so it must hold the data. Only Raft membership shows
     that it does.
     """
     members = [health.member_hosts(view, database) for database in DATABASES]
-    if wanted and any(hosts and wanted[0] not in hosts for hosts in members):
-        seen = f"{wanted[0]} would be first in NODE_IPS, but is not a member of both databases"
+    if desired_node_ips and any(hosts and desired_node_ips[0] not in hosts for hosts in members):
+        seen = f"{desired_node_ips[0]} would be first in NODE_IPS, but is not a member of both databases"
         why = "if the first node has an empty disk and cannot reach a leader, it bootstraps a second cluster"
         return [Check("FIRST", REFUSED, seen, why, "list an existing member first")]
     return [
         Check(
-            "FIRST", OK, f"{wanted[0]} is first in NODE_IPS and has the data" if wanted else "NODE_IPS would be empty"
+            "FIRST",
+            OK,
+            f"{desired_node_ips[0]} is first in NODE_IPS and has the data"
+            if desired_node_ips
+            else "NODE_IPS would be empty",
         )
     ]
 

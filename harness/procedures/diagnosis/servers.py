@@ -8,10 +8,10 @@ from harness.cluster import CENTRAL, ClusterView, Database, Fact, MemberStatus, 
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 
-GONE_MS = 60_000
+DOWN_AFTER_MS = 60_000
 """The milliseconds without a message after which a server counts as down. This exceeds an election and a restart."""
 
-LOST_MS = 86_400_000
+LOST_AFTER_MS = 86_400_000
 """The milliseconds (one day) after which an unresponsive server is not expected to recover by itself."""
 
 
@@ -22,7 +22,7 @@ class ConfiguredServer:
     Attributes:
         report: The result of querying the server's node, or None if it was not queried.
         status: The status that this server reported about itself, if any.
-        heard_ms: The time since another member last heard from it, or None if no member reports that.
+        last_contact_ms: The time since another member last heard from it, or None if no member reports that.
         connected: Whether another member has a connection to it.
         replaced: Whether a different server runs at its address, which means that its own files are lost.
     """
@@ -35,7 +35,7 @@ class ConfiguredServer:
     pod: Pod | None
     report: Report | None
     status: MemberStatus | None
-    heard_ms: int | None
+    last_contact_ms: int | None
     connected: bool
     replaced: bool
 
@@ -53,7 +53,7 @@ class ConfiguredServer:
         """Return whether there is evidence that the server is down. Not having been queried is not evidence."""
         if self.is_running:
             return False
-        if self.is_lost(view) or (self.heard_ms or 0) >= GONE_MS:
+        if self.is_lost(view) or (self.last_contact_ms or 0) >= DOWN_AFTER_MS:
             return True
         without_pod = pods_are_listed(view) if self.pod is None else not self.pod.ready and bool(self.pod.reason)
         return self.report is not None or without_pod or (self.node is not None and not self.node.ready)
@@ -63,7 +63,7 @@ class ConfiguredServer:
         if self.is_running:
             return False
         deleted = self.node is None and view.knows(Fact.NODES)
-        return self.replaced or deleted or (self.heard_ms or 0) >= LOST_MS
+        return self.replaced or deleted or (self.last_contact_ms or 0) >= LOST_AFTER_MS
 
 
 def pods_are_listed(view: ClusterView) -> bool:
@@ -107,7 +107,7 @@ def _build_configured_server(
         pod=view.central_pod(name),
         report=view.report(database, name),
         status=next((s for s in own if s.server_id.startswith(entry.sid4) and host_of(s.address) == host), None),
-        heard_ms=min(heard, default=None),
+        last_contact_ms=min(heard, default=None),
         connected=linked and not replaced,
         replaced=replaced,
     )
@@ -138,6 +138,6 @@ def describe_last_contact(server: ConfiguredServer) -> str:
     """Return a phrase that describes the evidence that the server is unresponsive."""
     if server.replaced:
         return f"{server.name}: a server with a different ID now runs at its address"
-    if server.heard_ms is None:
+    if server.last_contact_ms is None:
         return f"{server.name}: no response"
-    return f"{server.name}: last heard from {format_duration(server.heard_ms)} ago"
+    return f"{server.name}: last heard from {format_duration(server.last_contact_ms)} ago"

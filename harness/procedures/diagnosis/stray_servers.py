@@ -18,7 +18,7 @@ from harness.util.quoting import word
 
 
 @dataclass(frozen=True, slots=True)
-class Joiner:
+class JoiningServer:
     """A server that is joining a database.
 
     ``phase`` is its progress according to the leader, or "" if the leader does not know it. ``status`` is its own
@@ -32,9 +32,9 @@ class Joiner:
     status: MemberStatus | None
 
 
-def joiners(view: ClusterView, database: Database) -> tuple[Joiner, ...]:
+def find_joining_servers(view: ClusterView, database: Database) -> tuple[JoiningServer, ...]:
     """Return the servers that the leader is adding, and those that report that they are joining."""
-    by_host: dict[str, Joiner] = {}
+    by_host: dict[str, JoiningServer] = {}
     pair = view.leader(database)
     own = {
         host_of(status.address): status for _, status in view.statuses(database) if status.status.startswith("joining")
@@ -44,13 +44,13 @@ def joiners(view: ClusterView, database: Database) -> tuple[Joiner, ...]:
         adding += [(s.address, s.sid4, s.phase) for s in pair[1].servers if s.phase and s.phase.startswith("adding")]
         for address, sid4, phase in adding:
             host = host_of(address)
-            by_host[host] = Joiner(host, view.name_at(host), sid4, phase, own.get(host))
+            by_host[host] = JoiningServer(host, view.name_at(host), sid4, phase, own.get(host))
     for host, status in own.items():
-        by_host.setdefault(host, Joiner(host, view.name_at(host), status.server_id[:4], "", status))
+        by_host.setdefault(host, JoiningServer(host, view.name_at(host), status.server_id[:4], "", status))
     return tuple(by_host.values())
 
 
-def describe_join_delay(view: ClusterView, database: Database, joiner: Joiner) -> str:
+def describe_join_delay(view: ClusterView, database: Database, joiner: JoiningServer) -> str:
     """Describe what the joining server is waiting for, as far as it is known."""
     status = joiner.status
     if not health.members(view, database):
@@ -98,7 +98,7 @@ def other_scheme(view: ClusterView, database: Database, scheme: str) -> str:
     return theirs[0] if theirs and scheme not in theirs and {scheme, *theirs} <= {"tcp", "ssl"} else ""
 
 
-def is_partitioned(joiner: Joiner) -> bool:
+def is_partitioned(joiner: JoiningServer) -> bool:
     """Return whether the joining server cannot reach any member.
 
     Restoring the connection is the only fix. The server then joins by itself.
@@ -109,7 +109,7 @@ def is_partitioned(joiner: Joiner) -> bool:
     )
 
 
-def connectivity_advice(view: ClusterView, database: Database, joiner: Joiner) -> tuple[str, tuple[str, ...]]:
+def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningServer) -> tuple[str, tuple[str, ...]]:
     """Return the advice for a joining server that cannot reach any member, and commands that diagnose the cause."""
     pair = view.leader(database)
     running = sorted(health.running_hosts(view, database))
@@ -118,10 +118,10 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: Joiner) -
     opened = f"timeout 5 bash -c {word(f'</dev/tcp/{host}/{database.raft_port} && echo open')}"
     todo = f"allow {joiner.node} to reach {host} on port {database.raft_port}, and it will join automatically. "
     todo += 'If the first command prints "open", the port is reachable, so check the log for certificate errors'
-    return todo, (kubectl.in_pod(view, joiner.node, opened), kubectl.server_log(view, database, joiner.node))
+    return todo, (kubectl.in_pod(view, joiner.node, opened), kubectl.server_log_command(view, database, joiner.node))
 
 
-def is_stuck(view: ClusterView, database: Database, joiner: Joiner) -> bool:
+def is_stuck(view: ClusterView, database: Database, joiner: JoiningServer) -> bool:
     """Return whether waiting will not help, because there is a leader and it is not adding the server, or cannot."""
     is_foreign = joiner.status is not None and health.is_foreign(view, database, joiner.status)
     return view.leader(database) is not None and (is_foreign or not joiner.phase)
@@ -162,7 +162,7 @@ def find_orphaned_members(view: ClusterView) -> tuple[tuple[OrphanedMember, ...]
 def _unready_non_members(view: ClusterView) -> tuple[Node, ...]:
     """Return the nodes that have a NotReady pod and are neither members nor joining."""
     hosts = health.all_member_hosts(view)
-    joining = {joiner.host for database in DATABASES for joiner in joiners(view, database)}
+    joining = {joiner.host for database in DATABASES for joiner in find_joining_servers(view, database)}
     bound = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node is not None}
     candidates = [node for node in view.nodes if node.name in bound and node.address not in hosts | joining]
     # Prefer labeled nodes, because a node keeps its label when its address changes.
@@ -197,7 +197,7 @@ def _listed_non_members(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
         return ()
     lost, unready = find_orphaned_members(view)
     explained = {host for hosts in members for host in hosts} | {node.address for node in unready[: len(lost)]}
-    explained |= {joiner.host for database in DATABASES for joiner in joiners(view, database)}
+    explained |= {joiner.host for database in DATABASES for joiner in find_joining_servers(view, database)}
     non_members = []
     for node in view.nodes:
         pod = next((pod for pod in view.pods_of(CENTRAL) if pod.node == node.name and pod.active), None)
@@ -251,7 +251,7 @@ def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
     """
     inside = health.member_hosts(view, database)
     queried = {node for node, _ in view.statuses(database)}
-    joining = {joiner.host for joiner in joiners(view, database)}
+    joining = {joiner.host for joiner in find_joining_servers(view, database)}
     elsewhere = health.all_member_hosts(view) - {*inside, *joining}
     partial_members = [node for node in view.nodes if node.address in elsewhere and node.name not in queried]
     # A node with a new address may have been a member of another cluster under an old address that is still in

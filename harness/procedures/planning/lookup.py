@@ -53,13 +53,13 @@ def find_old_node(view: ClusterView, name: str) -> Node:
     return find_node(view, name)
 
 
-def has_node_object(view: ClusterView, found: Node) -> bool:
+def has_node_object(view: ClusterView, node: Node) -> bool:
     """Return whether the node has a Node object, which is required for labels and pods."""
-    return view.node(found.name) is not None
+    return view.node(node.name) is not None
 
 
-def to_target(found: Node) -> Target:
-    return Target(found.name, found.address)
+def to_target(node: Node) -> Target:
+    return Target(node.name, node.address)
 
 
 def require_central(view: ClusterView) -> Workload:
@@ -76,9 +76,9 @@ def read_node_ips(view: ClusterView) -> tuple[str, ...]:
     return split_list(require_central(view).env.get("NODE_IPS", ""))
 
 
-def is_member(view: ClusterView, found: Node) -> bool:
+def is_member(view: ClusterView, node: Node) -> bool:
     """Return whether any database has a member at the node's address."""
-    return any(found.address in health.member_hosts(view, database) for database in DATABASES)
+    return any(node.address in health.member_hosts(view, database) for database in DATABASES)
 
 
 def find_clients(view: ClusterView) -> tuple[Workload, ...]:

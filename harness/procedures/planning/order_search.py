@@ -116,40 +116,42 @@ class ModelStep(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class OrderSearch:
-    """A search problem: get from the state ``first`` to the members ``after`` while the nodes in ``dead`` are down.
+    """A search problem: get from the state ``initial_state`` to the members ``target_members`` while the nodes in
+    ``dead_nodes`` are down.
 
     Attributes:
-        steered: Whether Kubernetes honors pod deletion costs.
-        deletes: Whether a leader deletes its database if it has fewer members than NODE_IPS has addresses.
-        careful: Whether to allow only the commands that ovnswap's own steps would run. Otherwise the documented
+        has_deletion_cost: Whether Kubernetes honors pod deletion costs.
+        leader_deletes_database: Whether a leader deletes its database if it has fewer members than NODE_IPS has
+        addresses. guarded_commands_only: Whether to allow only the commands that ovnswap's own steps would run.
+        Otherwise the documented
             commands are allowed
           too.
-        earlier: The NODE_IPS values of existing pods that ``rollout undo`` could restore.
-        firsts: Each NODE_IPS value in use, paired with its first node.
+        earlier_node_ips: The NODE_IPS values of existing pods that ``rollout undo`` could restore.
+        first_nodes: Each NODE_IPS value in use, paired with its first node.
     """
 
-    first: ModelState
-    after: int
-    dead: int = 0
-    steered: bool = True
-    deletes: bool = False
-    careful: bool = False
-    earlier: frozenset[int] = frozenset()
-    firsts: frozenset[tuple[int, int]] = frozenset()
+    initial_state: ModelState
+    target_members: int
+    dead_nodes: int = 0
+    has_deletion_cost: bool = True
+    leader_deletes_database: bool = False
+    guarded_commands_only: bool = False
+    earlier_node_ips: frozenset[int] = frozenset()
+    first_nodes: frozenset[tuple[int, int]] = frozenset()
 
     @property
     def nodes(self) -> range:
-        return range(len(self.first.pods))
+        return range(len(self.initial_state.pods))
 
     def is_done(self, state: ModelState) -> bool:
-        are_clients_updated = not self.after & ~state.known
-        return are_clients_updated and state._replace(kept=False, known=self.after) == ModelState.from_members(
-            self.after, len(state.pods)
+        are_clients_updated = not self.target_members & ~state.known
+        return are_clients_updated and state._replace(kept=False, known=self.target_members) == ModelState.from_members(
+            self.target_members, len(state.pods)
         )
 
     def find_live(self, state: ModelState) -> int:
         """Return the nodes whose servers run. Kube-OVN's start script exits if NODE_IPS lacks the node's address."""
-        return sum(1 << node for node in self.nodes if state.pods[node] >> node & 1) & ~self.dead
+        return sum(1 << node for node in self.nodes if state.pods[node] >> node & 1) & ~self.dead_nodes
 
     def find_ready(self, state: ModelState) -> int:
         """Return the nodes whose pod passes its health check, because both servers run and are members."""
@@ -167,7 +169,7 @@ class OrderSearch:
         """
         starts = self.find_live(after) & ~self.find_live(before) & ~(before.nb & before.sb)
         members = before.nb | before.sb
-        return any(starts >> node & 1 and after.pods[node] == env and members & ~env for env, node in self.firsts)
+        return any(starts >> node & 1 and after.pods[node] == env and members & ~env for env, node in self.first_nodes)
 
     def find_outdated(self, state: ModelState) -> list[int]:
         return [node for node in self.nodes if state.pods[node] not in (0, state.listed)]
@@ -191,7 +193,7 @@ class OrderSearch:
             *self._list_scalings(state),
             *self._list_rollout_commands(state),
         ]
-        if not self.careful:
+        if not self.guarded_commands_only:
             return candidates
         candidates = [
             step
@@ -205,7 +207,7 @@ class OrderSearch:
         ]
         kicks = [step for step in candidates if step.command.verb in (CommandKind.KICK_NB, CommandKind.KICK_SB)]
         # No other command may run between the kicks from nb and sb.
-        return kicks if kicks and (state.nb ^ state.sb) & ~self.after else candidates
+        return kicks if kicks and (state.nb ^ state.sb) & ~self.target_members else candidates
 
     def _is_allowed(self, state: ModelState, command: ModelCommand) -> bool:
         """Return whether ovnswap's own procedure may run the command now. It pauses the rollout first, resumes it
@@ -217,7 +219,7 @@ class OrderSearch:
         bit = 1 << command.what if command.verb not in (CommandKind.LIST, CommandKind.TELL) else 0
         are_others_running = not (state.nb | state.sb) & ~live & ~bit  # All other members are running.
         not_joined = (
-            self.after & ~both
+            self.target_members & ~both
         )  # Wait for the new node first, so that the members are unchanged if it never joins.
         match command.verb:
             case CommandKind.KICK_NB | CommandKind.KICK_SB:
@@ -226,7 +228,9 @@ class OrderSearch:
                     state.pods[node] & (1 << len(state.pods)) - 1 for node in self.nodes if live >> node & 1
                 ]
                 is_next = command.verb is CommandKind.KICK_NB or not bit & state.nb
-                deleted = self.deletes and any(listed.bit_count() > remaining.bit_count() for listed in address_masks)
+                deleted = self.leader_deletes_database and any(
+                    listed.bit_count() > remaining.bit_count() for listed in address_masks
+                )
                 return (
                     are_others_running
                     and is_next
@@ -241,8 +245,10 @@ class OrderSearch:
             case CommandKind.ROLL if bit & ready:
                 kinds = {state.pods[node] for node in self.find_outdated(state)}
                 kept = state.kept and len(kinds) == 1  # With several old ReplicaSets, the oldest shrinks first.
-                certain = kept or not ready & ~self.after or len(self.find_outdated(state)) == 1
-                return are_others_running and certain and not not_joined and not bit & self.after & ~state.listed
+                certain = kept or not ready & ~self.target_members or len(self.find_outdated(state)) == 1
+                return (
+                    are_others_running and certain and not not_joined and not bit & self.target_members & ~state.listed
+                )
             case CommandKind.ROLL:
                 return are_others_running and len(self._find_next_to_replace(state)) == 1
             case CommandKind.RELEASE:
@@ -257,12 +263,21 @@ class OrderSearch:
 
     def _list_kicks(self, state: ModelState) -> Iterator[ModelStep]:
         """Yield the possible kicks. Kicking a live server costs an extra command for the leadership transfer."""
-        live, removes = self.find_live(state), self.steered and not self.after & ~self.first.nb & ~self.first.sb
-        early = removes and any(self.after >> node & 1 and state.pods[node] != self.after for node in self.nodes)
+        live, removes = (
+            self.find_live(state),
+            self.has_deletion_cost and not self.target_members & ~self.initial_state.nb & ~self.initial_state.sb,
+        )
+        early = removes and any(
+            self.target_members >> node & 1 and state.pods[node] != self.target_members for node in self.nodes
+        )
         for verb, name, members in ((CommandKind.KICK_NB, "nb", state.nb), (CommandKind.KICK_SB, "sb", state.sb)):
             for node in self.nodes:
                 remaining = members & ~(1 << node)
-                if _count_tolerated_failures(live, members) >= 0 and remaining and 1 << node & members & ~self.after:
+                if (
+                    _count_tolerated_failures(live, members) >= 0
+                    and remaining
+                    and 1 << node & members & ~self.target_members
+                ):
                     kicked = self._apply_command(ModelCommand(verb, node), state, 0, **{name: remaining})
                     is_live = live >> node & 1
                     extra_cost = self._compute_cost(kicked.state, KICK).plus(
@@ -273,14 +288,14 @@ class OrderSearch:
     def _list_label_changes(self, state: ModelState) -> Iterator[ModelStep]:
         for node in self.nodes:
             bit = 1 << node
-            if bit & (state.labels ^ self.after):
+            if bit & (state.labels ^ self.target_members):
                 verb = CommandKind.UNLABEL if bit & state.labels else CommandKind.LABEL
                 yield self._apply_command(ModelCommand(verb, node), state, labels=state.labels ^ bit)
 
     def _list_scalings(self, state: ModelState) -> Iterator[ModelStep]:
         """Yield the possible scale commands. A member's pod may be deleted only if a pending pod takes its node."""
-        involved = self.after | state.nb | state.sb | sum(1 << node for node in self.nodes if state.pods[node])
-        for replicas in sorted({self.after.bit_count(), involved.bit_count()} - {state.replicas}):
+        involved = self.target_members | state.nb | state.sb | sum(1 << node for node in self.nodes if state.pods[node])
+        for replicas in sorted({self.target_members.bit_count(), involved.bit_count()} - {state.replicas}):
             pods, template, cost = list(state.pods), state.made, OrderCost()
             waiting = max(0, state.replicas - sum(map(bool, pods)))
             for _ in range(state.replicas - replicas):
@@ -334,20 +349,20 @@ class OrderSearch:
         NODE_IPS always keeps an existing member, because a new node would otherwise bootstrap its own cluster.
         """
         ready, both = self.find_ready(state), state.nb & state.sb
-        if ready & ~self.after and not state.kept:
+        if ready & ~self.target_members and not state.kept:
             kept = self._apply_command(
-                ModelCommand(CommandKind.KEEP, (ready & ~self.after).bit_length() - 1), state, kept=True
+                ModelCommand(CommandKind.KEEP, (ready & ~self.target_members).bit_length() - 1), state, kept=True
             )
             for node in self.nodes:
                 # Restart pods until the kept pod has been Ready the longest.
-                if ready & self.after & 1 << node and not self.steered:
+                if ready & self.target_members & 1 << node and not self.has_deletion_cost:
                     restart = self._compute_cost(state, RESTART, down=1 << node).plus(OrderCost(restarts=1))
                     kept = kept._replace(cost=kept.cost.plus(restart))
             yield kept
-        desired = self.after if self.after & both else self.after | both
-        for listed in sorted({desired, *self.earlier} - {state.listed}):
+        desired = self.target_members if self.target_members & both else self.target_members | both
+        for listed in sorted({desired, *self.earlier_node_ips} - {state.listed}):
             yield self._apply_command(ModelCommand(CommandKind.LIST, listed), state, listed=listed)
-        if (all_members := state.nb | state.sb | self.after) & ~state.known:
+        if (all_members := state.nb | state.sb | self.target_members) & ~state.known:
             yield self._apply_command(
                 ModelCommand(CommandKind.TELL, all_members), state, known=state.known | all_members
             )
@@ -372,7 +387,7 @@ class OrderSearch:
             return []
         if unready := [node for node in outdated if not ready >> node & 1]:
             return unready
-        staying = [node for node in outdated if self.after >> node & 1]
+        staying = [node for node in outdated if self.target_members >> node & 1]
         chosen = staying if staying and state.kept else outdated
         representatives = {
             (state.pods[node], state.labels >> node & 1, node in staying): node for node in reversed(chosen)
@@ -397,14 +412,16 @@ class OrderSearch:
         """
         pods, cost = list(state.pods), OrderCost()
         # The pods can be scheduled onto a dead node, so assume that they are.
-        for node in sorted(self.nodes, key=lambda node: not self.dead >> node & 1):
+        for node in sorted(self.nodes, key=lambda node: not self.dead_nodes >> node & 1):
             if state.labels >> node & 1 and not pods[node] and sum(map(bool, pods)) < state.replicas:
                 pods[node] = state.made
                 if state.made >> node & 1 and not waited:
                     cost = cost.plus(self._compute_cost(state, RESTART, down=1 << node))
         state = state._replace(pods=tuple(pods))
         both = state.nb & state.sb
-        joining = sum(1 << node for node in self.nodes if pods[node] & both) & self.find_live(state) & self.after
+        joining = (
+            sum(1 << node for node in self.nodes if pods[node] & both) & self.find_live(state) & self.target_members
+        )
         if joining & ~both and self._compute_tolerance(state) >= 0:
             state = state._replace(nb=state.nb | joining, sb=state.sb | joining)
             # A joining server counts as a member before it has caught up.
@@ -441,11 +458,11 @@ class SearchResult:
 @lru_cache(maxsize=1024)
 def find_best_order(change: OrderSearch) -> SearchResult:
     """Return the cheapest sequence of commands that results in the desired members."""
-    explorer, explored = Explorer(change.first, (OrderCost(), ())), 0
+    explorer, explored = Explorer(change.initial_state, (OrderCost(), ())), 0
     for explored, (state, (cost, path)) in enumerate(explorer, 1):
         if change.is_done(state):
             return SearchResult(path, cost, explored)
-        if explored == MAX_STATES or not change.after:  # A cluster without members is never a valid goal.
+        if explored == MAX_STATES or not change.target_members:  # A cluster without members is never a valid goal.
             break
         for step in change.list_moves(state):
             explorer.add(step.state, (cost.plus(step.cost), (*path, step)), state)

@@ -34,7 +34,7 @@ from harness.procedures.planning.order_search import (
 )
 from harness.procedures.steps import Step
 
-GHOST = "'"
+STALE_MEMBER_SUFFIX = "'"
 NODE_COMMANDS = (
     CommandKind.KICK_NB,
     CommandKind.KICK_SB,
@@ -58,7 +58,7 @@ class ChosenOrder:
     change: OrderSearch
     hosts: tuple[str, ...]
     order: SearchResult
-    lists: dict[int, tuple[str, ...]]
+    node_ips_by_mask: dict[int, tuple[str, ...]]
     """The addresses of each existing NODE_IPS value, by its bitmask."""
 
     @property
@@ -163,7 +163,7 @@ def _read_node_ips(owner: Workload | Pod) -> tuple[str, ...]:
 
 def _mark_stale_members(hosts: Sequence[str]) -> list[str]:
     """Return ``hosts`` with a suffix on each repeated address, so that stale members become hosts without a pod."""
-    return [host + GHOST * hosts[:number].count(host) for number, host in enumerate(hosts)]
+    return [host + STALE_MEMBER_SUFFIX * hosts[:number].count(host) for number, host in enumerate(hosts)]
 
 
 def _to_mask(hosts: Sequence[str], chosen: Iterable[str]) -> int:
@@ -203,7 +203,7 @@ class StepBuilder:
         self._steps: list[Step] = []
 
     def build(self) -> list[Step]:
-        state = self._change.first
+        state = self._change.initial_state
         for command, next_state, _ in self._chosen.order.steps:
             # Only these steps may be repeated.
             repeatable = steps.SetEnv if command.verb is CommandKind.LIST else steps.KeepTogether
@@ -217,14 +217,14 @@ class StepBuilder:
         return self._steps
 
     def _get_name(self, node: int) -> str:
-        return self._view.name_at(self._hosts[node].rstrip(GHOST))
+        return self._view.name_at(self._hosts[node].rstrip(STALE_MEMBER_SUFFIX))
 
     def _release_kicked_nodes(self, command: ModelCommand, state: ModelState) -> Iterator[Step]:
         """Yield steps that unlabel each kicked node that still has a pod, and wait for the pod to be NotReady."""
         if command.verb in (CommandKind.KICK_NB, CommandKind.KICK_SB):
             return
         for node in self._change.nodes:
-            is_removed = not (state.nb | state.sb | self._change.after) >> node & 1
+            is_removed = not (state.nb | state.sb | self._change.target_members) >> node & 1
             if is_removed and state.pods[node] and self._view.node_at(self._hosts[node]) is not None:
                 yield steps.Unlabel(self._get_name(node), self._view.label[0])
                 yield steps.AwaitNotReady(self._get_name(node))
@@ -253,17 +253,19 @@ class StepBuilder:
                 yield steps.MakeRoom(CENTRAL, argument, gone) if rolled else steps.ScaleIn(CENTRAL, argument)
             case CommandKind.KEEP:
                 self._kept = name
-                yield steps.KeepPodForLast(name, not self._change.steered, self._find_unconnected_pair(state))
+                yield steps.KeepPodForLast(name, not self._change.has_deletion_cost, self._find_unconnected_pair(state))
             case CommandKind.HOLD:
                 yield from build_pause_steps(())[:2]
             case CommandKind.LIST:
                 members = (host for host in self._to_hosts(argument) if host not in self._after)
-                known = self._chosen.lists | {self._change.after: self._after}
+                known = self._chosen.node_ips_by_mask | {self._change.target_members: self._after}
                 self._listed = known.get(argument, (*members, *self._after))
                 yield from build_pause_steps(self._listed)
             case CommandKind.TELL:
                 for workload in find_write_clients(self._view):
-                    addresses = tuple(host for host in self._to_hosts(argument) if not host.endswith(GHOST))
+                    addresses = tuple(
+                        host for host in self._to_hosts(argument) if not host.endswith(STALE_MEMBER_SUFFIX)
+                    )
                     yield steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", addresses)
                     yield steps.AwaitClients(workload.name)
             case CommandKind.RELEASE if self._chosen.order.steps[-1].command != command:
@@ -287,14 +289,14 @@ class StepBuilder:
                 if isinstance(update, update_types) and getattr(update, "kind", "") != "Deployment"
             )
         host = self._hosts[node]
-        remove_stale = steps.RemoveStale(database, self._get_name(node), host.rstrip(GHOST))
-        yield remove_stale if host.endswith(GHOST) else steps.Remove(database, host)
+        remove_stale = steps.RemoveStale(database, self._get_name(node), host.rstrip(STALE_MEMBER_SUFFIX))
+        yield remove_stale if host.endswith(STALE_MEMBER_SUFFIX) else steps.Remove(database, host)
 
     def _find_unconnected_pair(self, state: ModelState) -> tuple[str, ...]:
         """Return the addresses of the old and the new node if both are members and no pod's NODE_IPS lists both."""
         old = next((node for node in self._change.nodes if self._get_name(node) == self._kept), -1)
         known = reduce(or_, (env for env in state.pods if old >= 0 and env >> old & 1), 0)
-        unlisted = self._to_hosts(state.nb & state.sb & self._change.after & ~known)
+        unlisted = self._to_hosts(state.nb & state.sb & self._change.target_members & ~known)
         return (self._hosts[old], unlisted[0]) if old >= 0 and unlisted else ()
 
     def _build_roll_steps(self, node: int, state: ModelState, next_state: ModelState) -> Iterator[Step]:

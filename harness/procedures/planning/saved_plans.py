@@ -9,17 +9,17 @@ from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder
 
 
-def reuse_saved_plan(saved: Plan, made: Plan, view: ClusterView) -> Plan:
-    """Return ``saved`` with the checks of ``made``, which is the newly built plan for ``view``.
+def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Plan:
+    """Return ``saved_plan`` with the checks of ``new_plan``, which is the newly built plan for ``view``.
 
-    Return ``made`` instead if the cluster has changed since ``saved`` was created.
+    Return ``new_plan`` instead if the cluster has changed since ``saved_plan`` was created.
     """
     # The saved plan still applies if the members that it relies on are healthy and both plans have the same result.
-    if saved.digest != made.digest:
-        alive = all(step.pending(view) is None for step in saved.steps[:1] if isinstance(step, AwaitInOrder))
-        if not alive or _summarize_effect(saved, view) != _summarize_effect(made, view):
-            return made
-    return replace(saved, checks=made.checks)
+    if saved_plan.digest != new_plan.digest:
+        alive = all(step.pending(view) is None for step in saved_plan.steps[:1] if isinstance(step, AwaitInOrder))
+        if not alive or _summarize_effect(saved_plan, view) != _summarize_effect(new_plan, view):
+            return new_plan
+    return replace(saved_plan, checks=new_plan.checks)
 
 
 def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:

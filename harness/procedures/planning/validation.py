@@ -30,8 +30,8 @@ def validate_plan(
     plan: Plan,
     files: Files | None = None,
     *,
-    forgotten: bool = False,
-    mended: frozenset[str] = frozenset(),
+    deletes_node: bool = False,
+    reconciled_hosts: frozenset[str] = frozenset(),
 ) -> Plan:
     """Return a copy of ``plan`` with the cluster's blocking findings added to its checks.
 
@@ -40,10 +40,10 @@ def validate_plan(
 
     Args:
         files: Contents of the database directories, by node, if they were inspected.
-        forgotten: Whether the old node's Node object is deleted afterwards.
-        mended: Addresses left inconsistent by an earlier change, which this plan also fixes.
+        deletes_node: Whether the old node's Node object is deleted afterwards.
+        reconciled_hosts: Addresses left inconsistent by an earlier change, which this plan also fixes.
     """
-    targets = {target.address for target in (plan.old, plan.new) if target is not None} | mended
+    targets = {target.address for target in (plan.old, plan.new) if target is not None} | reconciled_hosts
     findings = diagnosis.blocking_findings(view, targets, files)
     explained = (
         check
@@ -52,8 +52,8 @@ def validate_plan(
     )
     superseded = [check for check in explained if check.id != "LEADER"]  # Always report a leader problem.
     checks = [check for check in plan.checks if check not in superseded]
-    if mended:
-        names = ", ".join(map(view.name_at, sorted(mended)))
+    if reconciled_hosts:
+        names = ", ".join(map(view.name_at, sorted(reconciled_hosts)))
         why = "an earlier change is incomplete, and would conflict with this plan if it is still running"
         todo = (
             "make sure that no other change is in progress, and that members without a pod still have their "
@@ -63,7 +63,9 @@ def validate_plan(
             check for check in checks if check.hosts and targets.issuperset(check.hosts) and check.id != "NODE"
         ]
         checks = [replace(check, verdict=WARN) if check in reconcilable else check for check in checks]
-        checks.append(Check(MENDED, WARN, f"the plan also reconciles {names}", why, todo, hosts=tuple(sorted(mended))))
+        checks.append(
+            Check(MENDED, WARN, f"the plan also reconciles {names}", why, todo, hosts=tuple(sorted(reconciled_hosts)))
+        )
     if plan.new is not None:  # A joining server must use the same protocol (TCP or TLS) as the members.
         checks += tls.tls_switched.detect(view)
         checks += check_leader_lookup(view, (plan.new.address,))
@@ -71,9 +73,9 @@ def validate_plan(
             isinstance(step, ClearFiles) and step.node == node.name for step in plan.steps
         ):
             checks += check_readable(view, files or {}, node)
-    checks += [] if forgotten else check_reserved_label(view, plan)
+    checks += [] if deletes_node else check_reserved_label(view, plan)
     checks += check_readiness_after_kick(view, plan.steps)
-    checks += stale_input.not_understood.detect(view)
+    checks += stale_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
     checks += check_assumptions(view, plan)
     checks += [replace(check, verdict=WARN) for check in nb_leader.detect_unlisted_nb_leader.detect(view)]

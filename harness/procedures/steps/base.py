@@ -19,7 +19,7 @@ from harness.errors import StepFailed
 from harness.executor import Executor, Reply
 from harness.util.quoting import word
 
-REGISTRY: dict[str, type[Step]] = {}
+STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
 """Step classes by name, used to load saved plans."""
 
 
@@ -115,7 +115,7 @@ class Step:
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # Do not register shared base classes.
-            REGISTRY[cls.__name__] = cls
+            STEP_CLASSES_BY_NAME[cls.__name__] = cls
 
     @property
     def title(self) -> str:
@@ -219,7 +219,7 @@ class Removal(Step):
     phase = PlanPhase.KICK
 
     def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.removed(self.database, host_of(self.address))
+        after = forecast.with_member_removed(self.database, host_of(self.address))
         return Impact(after, after)
 
 
@@ -244,9 +244,9 @@ def from_dict(data: Mapping[str, Any]) -> Step:
     Raise ValueError if the step is unknown, or if a parameter is missing or unexpected.
     """
     name = data.get("step")
-    if not isinstance(name, str) or name not in REGISTRY:
+    if not isinstance(name, str) or name not in STEP_CLASSES_BY_NAME:
         raise ValueError(f"unknown step {name!r}")
-    cls = REGISTRY[name]
+    cls = STEP_CLASSES_BY_NAME[name]
     known = {field.name for field in fields(cls)}
     required = {field.name for field in fields(cls) if not field.metadata}
     arguments = {key: value for key, value in data.items() if key != "step"}

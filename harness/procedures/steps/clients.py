@@ -173,7 +173,7 @@ class AwaitClients(Step):
     changed = "CLIENTS-UNAWAITED"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        status = lines.rollout(view, "status", self.workload)
+        status = lines.rollout_command(view, "status", self.workload)
         if has_unresponsive_member(view) or _has_node_down(view):
             remark = "pods on nodes that are down can be ignored"
             return (with_comment(f"{status} --timeout=300s || true", remark, CommentKind.REMARK),)
@@ -197,7 +197,9 @@ def _has_node_down(view: ClusterView) -> bool:
 def _find_outdated(view: ClusterView, name: str) -> list[Pod]:
     """Return the workload's pods on Ready nodes that still have the old addresses."""
     workload = view.workload(name)
-    return [pod for pod in rollout_order.outdated(view, workload) if is_on_ready_node(view, pod)] if workload else []
+    return (
+        [pod for pod in rollout_order.outdated_pods(view, workload) if is_on_ready_node(view, pod)] if workload else []
+    )
 
 
 def has_unresponsive_member(view: ClusterView) -> bool:

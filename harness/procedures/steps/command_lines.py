@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
-from harness.cluster.names import COPY
+from harness.cluster.names import COPY_DIRECTORY
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
@@ -85,13 +85,13 @@ def transfer_leadership(view: ClusterView, pod: str, database: Database) -> str:
     return in_pod(view, pod, f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership")
 
 
-def restart(view: ClusterView, pod: str, kept: Sequence[Database]) -> str:
+def restart_command(view: ClusterView, pod: str, kept_databases: Sequence[Database]) -> str:
     """Return a command that deletes ``pod``, so that its Deployment re-creates it.
 
-    The servers of the databases in ``kept`` restart from their existing files. The command first verifies that these
-    are clustered files, because kube-ovn-monitor may have replaced them with standalone copies.
+    The servers of the databases in ``kept_databases`` restart from their existing files. The command first verifies
+    that these are clustered files, because kube-ovn-monitor may have replaced them with standalone copies.
     """
-    checks = [in_pod(view, pod, f"ovsdb-tool db-is-clustered /etc/ovn/{database.file}") for database in kept]
+    checks = [in_pod(view, pod, f"ovsdb-tool db-is-clustered /etc/ovn/{database.file}") for database in kept_databases]
     return " && ".join((*checks, f"kubectl delete pod -n {word(view.namespace)} {word(pod)}"))
 
 
@@ -101,7 +101,7 @@ def list_pods_on(view: ClusterView, node: str) -> str:
     return f"kubectl get pod -n {word(view.namespace)} -o wide {where}"
 
 
-def rollout(view: ClusterView, verb: str, workload: str) -> str:
+def rollout_command(view: ClusterView, verb: str, workload: str) -> str:
     """Return a ``kubectl rollout`` command for a Deployment."""
     return f"kubectl rollout {verb} {word(f'deployment/{workload}')} -n {word(view.namespace)}"
 
@@ -133,17 +133,17 @@ def copy_database_out(view: ClusterView, pod: str, database: Database, path: str
     """
     lacks_space = f'[ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$(du -k {database.file} | cut -f 1)" ]'
     copy = f"cd /etc/ovn; if {lacks_space}; then echo no room for a copy; exit 1; fi >&2; "
-    copy += f"chmod 700 {COPY} 2>/dev/null; rm -rf {COPY}; mkdir {COPY}; "
-    copy += f"ovsdb-tool cluster-to-standalone {COPY}/db {database.file} && cat {COPY}/db"
-    copy += f"; code=$?; rm -rf {COPY}; exit $code"
+    copy += f"chmod 700 {COPY_DIRECTORY} 2>/dev/null; rm -rf {COPY_DIRECTORY}; mkdir {COPY_DIRECTORY}; "
+    copy += f"ovsdb-tool cluster-to-standalone {COPY_DIRECTORY}/db {database.file} && cat {COPY_DIRECTORY}/db"
+    copy += f"; code=$?; rm -rf {COPY_DIRECTORY}; exit $code"
     return f"""{in_pod(view, pod, f"sh -c '{copy}'")} >{word(path)}"""
 
 
-def poll_status_until(view: ClusterView, words: str) -> str:
+def poll_status_until(view: ClusterView, description: str) -> str:
     """Return a command that prints the status of both databases, with the condition to wait for as a comment."""
     return (
         f"{'; '.join(run_via_plugin(view, database, 'status') for database in DATABASES)} "
-        f" # {CONDITION_PREFIX}{clean(words)}"
+        f" # {CONDITION_PREFIX}{clean(description)}"
     )
 
 
@@ -152,8 +152,8 @@ def _set_deletion_cost(view: ClusterView, pod: str, cost: int) -> str:
     return f"kubectl annotate pod {where} {rollout_order.DELETION_COST}={cost} --overwrite"
 
 
-def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[str, ...]:
-    """Return the commands that make a rollout delete the pod ``mine`` last.
+def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod]) -> tuple[str, ...]:
+    """Return the commands that make a rollout delete the pod ``kept_pod`` last.
 
     ``older`` lists the pods that would be deleted after it if Kubernetes does not support deletion costs.
     """
@@ -163,7 +163,7 @@ def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[s
         if not view.knows(Fact.READY_SINCE):  # The input is a table, which also omits any existing annotations.
             pods = f"kubectl annotate pod -n {word(view.namespace)} -l app={CENTRAL}"
             commands.append(f"{pods} {rollout_order.DELETION_COST}-")
-        commands.append(_set_deletion_cost(view, mine.name, rollout_order.cost_to_keep(view, mine)))
+        commands.append(_set_deletion_cost(view, kept_pod.name, rollout_order.cost_to_keep(view, kept_pod)))
     if rollout_order.has_deletion_cost(view):
         return tuple(commands)
     namespace = word(view.namespace)
@@ -178,14 +178,14 @@ def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[s
         commands.append(poll_status_until(view, f"the server at {pod.address} is a caught-up voter in nb and sb again"))
     if commands:
         return tuple(commands)
-    show_pod = f"kubectl get pod -n {namespace} {word(mine.name)} -o wide"
-    if mine.ready_since is not None:
+    show_pod = f"kubectl get pod -n {namespace} {word(kept_pod.name)} -o wide"
+    if kept_pod.ready_since is not None:
         return (with_comment(show_pod, "no action needed: this pod has been Ready the longest", CommentKind.REMARK),)
     instruction = "check that this pod has been Ready the longest, because only then is it deleted last"
     return (with_comment(show_pod, instruction, CommentKind.INSTRUCTION),)
 
 
-def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str) -> tuple[str, ...]:
+def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | None, new_node: str) -> tuple[str, ...]:
     """Return the commands that resume a paused rollout until it has replaced one pod, and then pause it again.
 
     The rollout deletes the next pod only 30 seconds after the new pod is Ready (minReadySeconds), which leaves time for
@@ -194,17 +194,17 @@ def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str
     Args:
         victim: The pod to replace, or None if it is not known yet.
         node: The node on which to wait for the new pod, or None if there is none or it is unknown.
-        newcomer: The address that becomes a voter when the new pod starts, if any.
+        new_node: The address that becomes a voter when the new pod starts, if any.
     """
     commands = []
-    if not newcomer and victim is not None and victim.ready:
+    if not new_node and victim is not None and victim.ready:
         if (central := view.workload(CENTRAL)) is not None and rollout_order.needs_deletion_cost(view, central, victim):
             commands.append(_set_deletion_cost(view, victim.name, rollout_order.DELETE_FIRST_COST))
         commands += [transfer_leadership(view, victim.name, database) for database in DATABASES]
     transfer = _transfer_from_unlisted(view) if node is not None else ""
     commands += [transfer] if transfer else []
-    resume, pause = rollout(view, "resume", CENTRAL), rollout(view, "pause", CENTRAL)
-    if newcomer and node is not None:
+    resume, pause = rollout_command(view, "resume", CENTRAL), rollout_command(view, "pause", CENTRAL)
+    if new_node and node is not None:
         return (*commands, f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}")
     victim_node = view.node(victim.node) if victim is not None and victim.node is not None else None
     # A pod on a node that is down never finishes terminating, so that case is handled separately.

@@ -18,7 +18,7 @@ from harness.procedures.steps import kubectl_ko
 from harness.procedures.steps.base import PlanPhase, Problem, Removal, ResourceAccess, Step
 from harness.procedures.steps.command_lines import placeholder, run_via_plugin
 from harness.procedures.steps.projection import with_central_pods, with_label, with_scheduled_pods, with_workload
-from harness.util.quoting import setting, word
+from harness.util.quoting import format_assignment, word
 
 
 @dataclass(frozen=True)
@@ -304,7 +304,7 @@ class SetEnv(Step):
 
     def _build_command(self, view: ClusterView, value: str) -> str:
         ref = word(f"{self.kind.lower()}/{self.workload}")
-        return f"kubectl set env {ref} -n {word(view.namespace)} {setting(self.variable, value)}"
+        return f"kubectl set env {ref} -n {word(view.namespace)} {format_assignment(self.variable, value)}"
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
@@ -337,7 +337,7 @@ class SetEnv(Step):
             return Impact(forecast, forecast)
         after = forecast
         for address in self.addresses:
-            after = after.added(address)
+            after = after.with_member_added(address)
         return Impact(forecast.worst_restart(), after)
 
 

@@ -53,13 +53,13 @@ def find_leader_hosts(view: ClusterView) -> dict[Database, str]:
     return {database: host_of(leader[1].address) for database, leader in leaders if leader is not None}
 
 
-def are_leaders_split(hosts: Collection[str], apart: tuple[str, ...]) -> bool:
-    """Return whether the two hosts in ``apart`` lead one database each.
+def are_leaders_split(hosts: Collection[str], isolated_hosts: tuple[str, ...]) -> bool:
+    """Return whether the two hosts in ``isolated_hosts`` lead one database each.
 
     No pod's NODE_IPS lists both hosts, so no ovn-northd can reach both leaders and changes in nb do not propagate to
     sb.
     """
-    return len(apart) == 2 and set(hosts) == set(apart)
+    return len(isolated_hosts) == 2 and set(hosts) == set(isolated_hosts)
 
 
 def request_transfer(executor: Executor, view: ClusterView, database: Database) -> None:
@@ -70,32 +70,36 @@ def request_transfer(executor: Executor, view: ClusterView, database: Database) 
 
 
 def transfer_leadership_away(
-    executor: Executor, node: str | None, apart: tuple[str, ...] = (), patience: float = TRANSFER_TIMEOUT
+    executor: Executor, node: str | None, isolated_hosts: tuple[str, ...] = (), timeout: float = TRANSFER_TIMEOUT
 ) -> None:
     """Transfer leadership away from the server on ``node`` before it stops.
 
-    OVSDB chooses the new leader, so repeat until the result is acceptable: the two hosts in ``apart`` do not lead one
-    database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because stopping a
-    server that is still the leader only delays writes by one election timeout.
+    OVSDB chooses the new leader, so repeat until the result is acceptable: the two hosts in ``isolated_hosts`` do not
+    lead one database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because
+    stopping a server that is still the leader only delays writes by one election timeout.
     """
-    alternating = cycle(apart)  # Alternate, because the same server could regain leadership repeatedly.
+    alternating = cycle(isolated_hosts)  # Alternate, because the same server could regain leadership repeatedly.
 
     def try_transfer() -> bool:
         view = executor.view()
         leaders = find_leader_hosts(view)
         leaving = {candidate.address for candidate in view.nodes if candidate.name == node}
-        must_transfer = leaving | ({next(alternating)} if are_leaders_split(leaders.values(), apart) else set())
+        must_transfer = leaving | (
+            {next(alternating)} if are_leaders_split(leaders.values(), isolated_hosts) else set()
+        )
         for database, host in leaders.items():
             if host in must_transfer or (database is Database.NB and nb_leader.unlisted_leader(view, stopping=leaving)):
                 request_transfer(executor, view, database)
         after = find_leader_hosts(now := executor.view())
         has_leaders = len(after) == len(DATABASES) and nb_leader.unlisted_leader(now, stopping=leaving) is None
-        return has_leaders and leaving.isdisjoint(after.values()) and not are_leaders_split(after.values(), apart)
+        return (
+            has_leaders and leaving.isdisjoint(after.values()) and not are_leaders_split(after.values(), isolated_hosts)
+        )
 
     if node is None:
         return
     with suppress(WaitTimeout):
-        executor.wait(try_transfer, patience, f"leadership to move away from {node}")
+        executor.wait(try_transfer, timeout, f"leadership to move away from {node}")
 
 
 @dataclass(frozen=True)

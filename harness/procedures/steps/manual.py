@@ -91,7 +91,7 @@ class DeletePod(Step):
         return wait_for_pod_deletion(executor, (pod.name,))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.down(self.address), forecast)
+        return Impact(forecast.with_host_down(self.address), forecast)
 
 
 @dataclass(frozen=True)
@@ -119,7 +119,7 @@ class Drain(Step):
         return wait_for_pod_deletion(executor, tuple(pod.name for pod in evicted))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.down(self.address), forecast)
+        return Impact(forecast.with_host_down(self.address), forecast)
 
 
 @dataclass(frozen=True)
@@ -140,7 +140,7 @@ class DeleteNode(Step):
         require_node_commands(executor).delete_node(self.node)
 
     def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.down(self.address)
+        after = forecast.with_host_down(self.address)
         return Impact(after, after)
 
 

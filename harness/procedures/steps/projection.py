@@ -61,16 +61,16 @@ def with_scheduled_pods(view: ClusterView) -> ClusterView:
     return with_central_pods(view, pods)
 
 
-LABELS = "labels"
+LABELS_RESOURCE = "labels"
 """The resource name for the labels of all nodes. The name for a single node's labels is ``label NODE``."""
 
 
-def explain_swappable(one: Step, other: Step) -> str:
+def explain_swappable(first_step: Step, other: Step) -> str:
     """Return the reason why two adjacent steps can be swapped, or "" if they cannot."""
-    both_read_only = one.read_only and other.read_only
-    touched, others = one.touches(), other.touches()
+    both_read_only = first_step.read_only and other.read_only
+    touched, others = first_step.touches(), other.touches()
     if touched is None or others is None:
-        both_wait = all(type(step).pending is not Step.pending for step in (one, other))
+        both_wait = all(type(step).pending is not Step.pending for step in (first_step, other))
         return "both steps are read-only" if both_read_only and not both_wait else ""
     (reads, writes), (others_reads, others_writes) = touched, others
     if _overlaps(writes, others_reads | others_writes) or _overlaps(others_writes, reads):
@@ -81,6 +81,8 @@ def explain_swappable(one: Step, other: Step) -> str:
 def _overlaps(written: frozenset[str], touched: frozenset[str]) -> bool:
     """Return whether a resource that one step writes (``written``) is among those that another step uses.
 
-    :data:`LABELS` in ``touched`` stands for the label of every node.
+    :data:`LABELS_RESOURCE` in ``touched`` stands for the label of every node.
     """
-    return bool(written & touched) or (LABELS in touched and any(resource.startswith("label ") for resource in written))
+    return bool(written & touched) or (
+        LABELS_RESOURCE in touched and any(resource.startswith("label ") for resource in written)
+    )

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
-from harness.cluster.backup_file import IDENTITY, BackupFile, read_backup
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION, BackupFile, read_backup
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
-from harness.cluster.view import AGENTS
+from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import Refused, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.steps import command_lines as lines
@@ -252,7 +252,7 @@ class ResetAgents(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         where = f"-n {word(view.namespace)}"
         reset = f"kubectl exec {where} $p -c openvswitch -- ovn-appctl -t ovn-controller sb-cluster-state-reset"
-        return (f"for p in $(kubectl get pod {where} -l {word(AGENTS)} -o name); do {reset}; done",)
+        return (f"for p in $(kubectl get pod {where} -l {word(OVS_POD_SELECTOR)} -o name); do {reset}; done",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return executor.reset_agents()
@@ -323,15 +323,17 @@ class CompareBackup(Step):
         if not copy.ok:
             raise StepFailed(f"failed to copy {self.database}: {copy.text}", todo="rerun this command")
         current = read_backup(Path(copy.text))
-        if backup.identity and current.identity and backup.identity != current.identity:
-            set_identity = f"ovn-nbctl set NB_Global . options:{IDENTITY}={word(backup.identity)}"
+        if backup.installation_id and current.installation_id and backup.installation_id != current.installation_id:
+            set_identity = f"ovn-nbctl set NB_Global . options:{INSTALLATION_ID_OPTION}={word(backup.installation_id)}"
             set_identity = lines.in_pod(view, lines.find_leader_pod_name(view, Database.NB), set_identity)
             raise Refused(
-                f"{self.file} belongs to a different cluster: its {IDENTITY} is {backup.identity}, but this cluster's "
-                f"is {current.identity}",
+                f"{self.file} belongs to a different cluster: "
+                f"its {INSTALLATION_ID_OPTION} is {backup.installation_id}, but this cluster's "
+                f"is {current.installation_id}",
                 why="restoring it would replace this cluster's data",
                 todo="use a backup of this cluster. If the databases were re-created after a total loss, ovn-northd "
-                f"has generated a new {IDENTITY}. In that case, restore the old value: {set_identity}; then rerun this "
+                f"has generated a new {INSTALLATION_ID_OPTION}. In that case, "
+                f"restore the old value: {set_identity}; then rerun this "
                 "command",
             )
         # Use the servers' schema. The schema file that OVN installs has ephemeral columns, which clustered databases
@@ -341,14 +343,17 @@ class CompareBackup(Step):
         get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")
         convert = f"ovsdb-tool convert {word(self.file)} {schema} {word(f'{self.file}.converted')}"
         todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
-        if backup.schema != current.schema:
-            seen = f"{self.file} has schema version {backup.schema}, but {self.database} has {current.schema}"
+        if backup.schema_version != current.schema_version:
+            seen = (
+                f"{self.file} has schema version {backup.schema_version}, "
+                f"but {self.database} has {current.schema_version}"
+            )
             raise Refused(seen, why="the backup was created by a different OVN release", todo=todo)
         if differing := sorted({name for name, _ in backup.columns.items() ^ current.columns.items()}):
             more = f" and {len(differing) - 1} more" if len(differing) > 1 else ""
             seen = f"{self.file} and {self.database} have the same schema version, but differ in {differing[0]}{more}"
             raise Refused(seen, why="the server would reject the backup", todo=todo)
-        changed = [f"{table} {backup.rows[table]} (now {count})" for table, count in current.rows.items()]
+        changed = [f"{table} {backup.row_counts[table]} (now {count})" for table, count in current.row_counts.items()]
         return Reply(0, f"rows in the backup: {', '.join(changed)}")
 
 

@@ -49,7 +49,7 @@ def find_healthy_server(view: ClusterView, database: Database, host: str) -> Mem
     status = next((candidate for _, candidate in view.statuses(database) if host_of(candidate.address) == host), None)
     if status is None or health.is_foreign(view, database, status) or status.storage not in (None, "ok"):
         return None
-    if status.is_leader and any(status == rival for _, rival in health.rivals(view, database)):
+    if status.is_leader and any(status == rival for _, rival in health.rival_leaders(view, database)):
         return None
     adding = {joining.sid4 for joining in leader[1].adding} | {entry.sid4 for entry in leader[1].servers if entry.phase}
     if status.server_id[:4] in adding:
@@ -77,29 +77,35 @@ def find_allowed_leaders(view: ClusterView, host: str) -> frozenset[str] | None:
     return frozenset.intersection(*allowed) if allowed else None
 
 
-def check_other_members(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
+def check_other_members(
+    view: ClusterView, database: Database, host: str, rejoining_databases: tuple[str, ...] = ()
+) -> Problem | None:
     """Return a problem if the members of ``database`` other than ``host`` are not healthy enough for a change.
 
-    The hosts in ``anew`` are also going to rejoin, so their health is ignored.
+    The hosts in ``rejoining_databases`` are also going to rejoin, so their health is ignored.
     """
-    stale = [StaleMembers(address) for address in (host, *anew)]
+    stale = [StaleMembers(address) for address in (host, *rejoining_databases)]
     problems = [
-        problem for problem in health.problems(view, database, ignore=(host, *anew)) if not has_tag(problem, *stale)
+        problem
+        for problem in health.problems(view, database, ignore=(host, *rejoining_databases))
+        if not has_tag(problem, *stale)
     ]
     if (leader := view.leader(database)) is not None and not leader[1].removing:
         changing = [server.address for server in leader[1].adding] + [
             server.address for server in leader[1].servers if server.phase
         ]
         # The pending changes concern only the ignored hosts.
-        if all(host_of(address) in (host, *anew) for address in changing):
+        if all(host_of(address) in (host, *rejoining_databases) for address in changing):
             problems = [problem for problem in problems if not has_tag(problem, ProblemKind.CHANGE_PENDING)]
     why = "a member can be removed or restarted only while all other members are healthy"
     return Problem(problems[0], why=why) if problems else None
 
 
-def check_removal_keeps_quorum(view: ClusterView, database: Database, gone: Iterable[ServerEntry]) -> Problem | None:
-    """Return a problem if the live members would not form a quorum after the removal of ``gone``."""
-    removed = {entry.sid4 for entry in gone}
+def check_removal_keeps_quorum(
+    view: ClusterView, database: Database, removed_servers: Iterable[ServerEntry]
+) -> Problem | None:
+    """Return a problem if the live members would not form a quorum after the removal of ``removed_servers``."""
+    removed = {entry.sid4 for entry in removed_servers}
     remaining = [entry for entry in health.members(view, database) if entry.sid4 not in removed]
     responding = {
         status.server_id[:4] for _, status in view.statuses(database) if status.is_member and status.has_leader
@@ -362,7 +368,7 @@ class RestartPod(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = lines.find_pod_name(view, self.node)
         kept = [db for db in DATABASES if db.value not in self.databases]
-        return (*(lines.transfer_leadership(view, pod, db) for db in kept), lines.restart(view, pod, kept))
+        return (*(lines.transfer_leadership(view, pod, db) for db in kept), lines.restart_command(view, pod, kept))
 
     def satisfied(self, view: ClusterView) -> bool:
         return all(find_healthy_server(view, Database(name), self.address) is not None for name in self.databases)
@@ -383,7 +389,7 @@ class RestartPod(Step):
         return wait_for_pod_deletion(executor, (pod.name,), self.deadline)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.down(self.address), forecast)
+        return Impact(forecast.with_host_down(self.address), forecast)
 
 
 @dataclass(frozen=True)
@@ -418,5 +424,5 @@ class AwaitVoter(Goal):
         return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
 
     def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.added(self.address)
+        after = forecast.with_member_added(self.address)
         return Impact(forecast, after)

@@ -123,7 +123,7 @@ class PauseRollout(Step):
         return "hold" if self.workload == CENTRAL else ""
 
     def undo(self, view: ClusterView) -> str:
-        return lines.rollout(view, "resume", self.workload)
+        return lines.rollout_command(view, "resume", self.workload)
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
@@ -142,7 +142,7 @@ def pause_rollout(executor: Executor, view: ClusterView, workload: str = CENTRAL
         raise StepFailed(
             f"failed to pause the rollout of {workload}: {seen}",
             why="the members will keep restarting without Raft health checks",
-            todo=f"pause it immediately: {lines.rollout(view, 'pause', workload)}",
+            todo=f"pause it immediately: {lines.rollout_command(view, 'pause', workload)}",
         ) from None
 
 
@@ -167,7 +167,7 @@ class ResumeRollout(Step):
 
     def blocked(self, view: ClusterView) -> Problem | None:
         workload = view.workload(self.workload)
-        outdated = rollout_order.outdated(view, workload) if workload is not None else ()
+        outdated = rollout_order.outdated_pods(view, workload) if workload is not None else ()
         if running := [pod for pod in outdated if pod.node]:  # An unscheduled pod has no server to restart.
             names = ", ".join(pod.name for pod in running)
             return Problem(
@@ -225,7 +225,7 @@ class KeepPodForLast(Step):
     def after(self, view: ClusterView) -> ClusterView:
         """Return the view with the deletion cost set, and with the restarted pods Ready in restart order."""
         kept_pod = view.central_pod(self.node)
-        cost = rollout_order.KEEP_COST if kept_pod is None else rollout_order.cost_to_keep(view, kept_pod)
+        cost = rollout_order.DELETE_LAST_COST if kept_pod is None else rollout_order.cost_to_keep(view, kept_pod)
         restarted = [] if rollout_order.has_deletion_cost(view) else [pod.name for pod in self.older(view)]
         pods = list(view.pods_of(CENTRAL))
         for index, pod in enumerate(pods):
@@ -237,7 +237,7 @@ class KeepPodForLast(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         kept_pod = view.central_pod(self.node)
-        return lines.keep_for_last(view, kept_pod, self.older(view)) if kept_pod is not None else ()
+        return lines.delete_last_commands(view, kept_pod, self.older(view)) if kept_pod is not None else ()
 
     def undo(self, view: ClusterView) -> str:
         if (kept_pod := view.central_pod(self.node)) is None or not rollout_order.may_have_deletion_cost(view):
@@ -247,7 +247,7 @@ class KeepPodForLast(Step):
     def satisfied(self, view: ClusterView) -> bool:
         if (kept_pod := view.central_pod(self.node)) is None or kept_pod.terminating:
             return True
-        has_cost = rollout_order.cost(kept_pod) >= rollout_order.cost_to_keep(view, kept_pod)
+        has_cost = rollout_order.deletion_cost(kept_pod) >= rollout_order.cost_to_keep(view, kept_pod)
         if rollout_order.has_deletion_cost(view):
             return has_cost
         return kept_pod.ready and (has_cost or not rollout_order.may_have_deletion_cost(view)) and not self.older(view)
@@ -274,17 +274,17 @@ class KeepPodForLast(Step):
         return Impact(forecast.worst_restart() if self.restarts else forecast, forecast)
 
 
-def restart_member_pod(executor: Executor, pod: Pod, deadline: float, apart: tuple[str, ...] = ()) -> None:
+def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_hosts: tuple[str, ...] = ()) -> None:
     """Transfer leadership away from ``pod``, delete it, and wait until all servers are healthy again."""
-    transfer_leadership_away(executor, pod.node, apart)
+    transfer_leadership_away(executor, pod.node, isolated_hosts)
     # Check again, because another member may have failed during the leadership transfer.
     executor.wait(lambda: not health.all_problems(executor.view()), deadline, "all servers to be healthy again")
     executor.delete_pod(pod.name)
 
     def has_recovered() -> bool:
         view = executor.view()
-        if apart:
-            KeepTogether(*apart).tend(executor, view)
+        if isolated_hosts:
+            KeepTogether(*isolated_hosts).tend(executor, view)
         replaced = all(other.name != pod.name for other in view.pods_of(CENTRAL))
         replacement = view.central_pod(pod.node or "")
         return replaced and replacement is not None and replacement.ready and not health.all_problems(view)
@@ -367,7 +367,7 @@ class RollNextPod(Step):
         elif self.takes_away(victim):
             new = replace(new, name=lines.placeholder("NEW POD"), node=None, address=None, phase="Pending", ready=False)
         # If several pods rank equally for deletion, it is unknown which of them remain, so forget their Ready times.
-        tied = () if rollout_order.is_certain(view, victim) else rollout_order.tied_pods(view, victim)
+        tied = () if rollout_order.is_deletion_order_certain(view, victim) else rollout_order.tied_pods(view, victim)
         pods = (replace(pod, ready_since=None) if pod in tied else pod for pod in view.pods_of(CENTRAL))
         return with_central_pods(view, (new if pod is victim else pod for pod in pods))
 
@@ -377,7 +377,7 @@ class RollNextPod(Step):
             view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None
         )
         removes_old_pod = self.takes_away(victim)
-        commands = lines.roll(view, victim, None if removes_old_pod else awaited_node, self.newcomer)
+        commands = lines.roll_one_pod_commands(view, victim, None if removes_old_pod else awaited_node, self.newcomer)
         if removes_old_pod:
             return commands
         # Check the status after minReadySeconds, because a resumed rollout deletes its pod even if another member
@@ -408,13 +408,13 @@ class RollNextPod(Step):
         victim = _find_next_victim(view)
         before = split_list(victim.env.get("NODE_IPS", "")) if victim is not None else ()
         (revert,) = SetEnv("Deployment", CENTRAL, "NODE_IPS", before).commands(view)
-        return f"{revert} && {lines.rollout(view, 'resume', CENTRAL)}" if before else "nothing to undo"
+        return f"{revert} && {lines.rollout_command(view, 'resume', CENTRAL)}" if before else "nothing to undo"
 
     def stage(self, view: ClusterView) -> RolloutStage:
         """Return how far the rollout has come towards replacing ``number`` pods, including the new node's pod."""
         if (workload := view.workload(CENTRAL)) is None:
             return RolloutStage.OUTDATED
-        remaining = outdated = rollout_order.outdated(view, workload)
+        remaining = outdated = rollout_order.outdated_pods(view, workload)
         has_all_pods = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
         # Treat refused pods as outdated, because their ReplicaSet is about to re-create them from the old template.
         if not has_all_pods:
@@ -603,10 +603,10 @@ class RollNextPod(Step):
 
     def impact(self, forecast: Forecast) -> Impact:
         if self.newcomer:  # A joining server counts toward the cluster size before it contributes to quorum.
-            joined = forecast.added(self.newcomer)
-            return Impact(joined.down(self.newcomer), joined)
+            joined = forecast.with_member_added(self.newcomer)
+            return Impact(joined.with_host_down(self.newcomer), joined)
         if self.leaver and self.number == self.total:
-            gone = forecast.down(self.leaver)
+            gone = forecast.with_host_down(self.leaver)
             return Impact(gone, gone)
         kept = tuple(host for host in forecast.nb.members if host != self.leaver)
         return Impact(forecast.worst_restart(kept), forecast)

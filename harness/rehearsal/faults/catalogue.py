@@ -61,7 +61,7 @@ class NamedFault:
     """A fault that the user can select by name.
 
     For a node fault, ``faults`` lists the actions on the node, each with its delay in simulated seconds. For a fault
-    that affects the operator, ``hands`` is set instead. ``prepares`` is a fault kind that is applied to every node
+    that affects the operator, ``hands`` is set instead. ``setup_fault`` is a fault kind that is applied to every node
     before the plan starts.
     """
 
@@ -69,7 +69,7 @@ class NamedFault:
     words: str
     faults: tuple[tuple[float, FaultKind], ...] = ()
     hands: OperatorFault | None = None
-    prepares: FaultKind | None = None
+    setup_fault: FaultKind | None = None
 
     @property
     def duration(self) -> float:
@@ -80,7 +80,7 @@ class NamedFault:
     def kinds(self) -> frozenset[FaultKind]:
         """Return the fault kinds that an executor must support to inject this fault."""
         action_kinds = frozenset(kind for _, kind in self.faults)
-        return action_kinds | {self.prepares} if self.prepares is not None else action_kinds
+        return action_kinds | {self.setup_fault} if self.setup_fault is not None else action_kinds
 
 
 def _temporary_fault(name: str, description: str, kind: FaultKind, seconds: float, end: FaultKind) -> NamedFault:
@@ -120,7 +120,7 @@ _ALL_FAULTS = (
         "stale-disk",
         "the servers are killed and their files revert to the state before the procedure",
         ((0.0, _F.STALE_DISK),),
-        prepares=_F.KEEP_COPY,
+        setup_fault=_F.KEEP_COPY,
     ),
     NamedFault(
         "lost-fsync",
@@ -166,7 +166,7 @@ def get_fault(name: str) -> NamedFault:
     return FAULTS[name]
 
 
-ROLES = (
+NODE_ROLES = (
     *(f"{database}-{role}" for database in DATABASES for role in ("leader", "follower")),
     *("leaver", "newcomer", "first"),
 )
@@ -177,24 +177,24 @@ if there is one.
 """
 
 
-def resolve_role(target: str, view: ClusterView, *, leaver: str = "", newcomer: str = "") -> str:
+def resolve_role(target: str, view: ClusterView, *, old_node: str = "", new_node: str = "") -> str:
     """Return the name of the node that ``target`` describes, such as ``nb-leader``, or "" if there is none.
 
-    ``target`` is one of :data:`ROLES`, or a node name, which is returned unchanged. ``leaver`` and ``newcomer`` name
-    the departing and the joining node.
+    ``target`` is one of :data:`NODE_ROLES`, or a node name, which is returned unchanged. ``old_node`` and ``new_node``
+    name the departing and the joining node.
     """
-    if target not in ROLES or view.node(target) is not None:
+    if target not in NODE_ROLES or view.node(target) is not None:
         return target
     if target == "first":
         return first_in_node_ips(view)
     if target in ("leaver", "newcomer"):
-        return leaver if target == "leaver" else newcomer
+        return old_node if target == "leaver" else new_node
     database, _, role = target.partition("-")
     leader = _leader(view, Database(database))
     if role == "leader":
         return leader
     followers = [name for name, status in view.statuses(Database(database)) if status.is_member and name != leader]
-    return next((name for name in followers if name not in (leaver, newcomer)), followers[0] if followers else "")
+    return next((name for name in followers if name not in (old_node, new_node)), followers[0] if followers else "")
 
 
 def first_in_node_ips(view: ClusterView) -> str:

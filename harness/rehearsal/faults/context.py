@@ -16,19 +16,19 @@ class FaultContext:
     """The cluster state when a fault is injected.
 
     Attributes:
-        running: The number of running members, in the database that has fewer.
+        running_members: The number of running members, in the database that has fewer.
         role: LEADER if the node leads any database, else MEMBER or OUT. It is "" if the fault has no target node.
-        first: Whether the node is first in the NODE_IPS of the Deployment or of its own pod.
-        over: Whether the last step had completed.
+        is_first_in_node_ips: Whether the node is first in the NODE_IPS of the Deployment or of its own pod.
+        is_after_last_step: Whether the last step had completed.
     """
 
-    running: int
+    running_members: int
     role: str = ""
-    first: bool = False
-    over: bool = False
+    is_first_in_node_ips: bool = False
+    is_after_last_step: bool = False
 
 
-def fault_context(view: ClusterView, node: str, *, over: bool = False) -> FaultContext:
+def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = False) -> FaultContext:
     """Derive the context of a fault on ``node`` from ``view``. Pass "" if the fault has no target node."""
     running = min(
         len(health.running_hosts(view, database) & set(health.member_hosts(view, database))) for database in DATABASES
@@ -44,4 +44,4 @@ def fault_context(view: ClusterView, node: str, *, over: bool = False) -> FaultC
     # A container that restarts reads its pod's NODE_IPS, which differs from the Deployment's during a rollout.
     pod = view.central_pod(node) if node else None
     first = first_in_node_ips(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
-    return FaultContext(running, role if node else "", bool(node) and first, over)
+    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step)

@@ -87,7 +87,7 @@ def inject_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
         )
     client.stop()
     if copies := [
-        Fault(named_fault.prepares, (node,)) for named_fault, node in selected if named_fault.prepares is not None
+        Fault(named_fault.setup_fault, (node,)) for named_fault, node in selected if named_fault.setup_fault is not None
     ]:
         for fault in copies:
             lab.inject(fault)

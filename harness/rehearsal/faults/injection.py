@@ -14,7 +14,7 @@ from functools import partial
 from typing import NoReturn, TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.faults import ENDS, LATENT, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import MarkKind
@@ -85,7 +85,7 @@ class InjectedFault:
 
     def inject(self, fault: Fault) -> None:
         """Inject ``fault`` and track whether it has an effect."""
-        if fault.kind in LATENT:
+        if fault.kind in LATENT_FAULTS:
             self._latent.append((fault, self._lab.felt(fault)))
             self._lab.inject(fault)
         else:
@@ -97,8 +97,8 @@ class InjectedFault:
         A disk that drops writes does no damage until its node loses power, and fewer members may be running by then.
         """
         if self._lab.now() < self._harmless_until:
-            running = min(self.context.running, fault_context(self._lab.view(), "").running)
-            self.context = replace(self.context, running=running)
+            running = min(self.context.running_members, fault_context(self._lab.view(), "").running_members)
+            self.context = replace(self.context, running_members=running)
 
     @property
     def has_no_effect(self) -> bool:
@@ -170,7 +170,7 @@ class FaultInjector(ExecutorWrapper):
             if missing:
                 todo = "choose another fault, or use --backend sim"
                 raise BadInput(f"{lab.name} cannot inject {', '.join(missing)} on this machine", todo=todo)
-        for kind in dict.fromkeys(fault.prepares for fault in fault_catalogue.FAULTS.values()):
+        for kind in dict.fromkeys(fault.setup_fault for fault in fault_catalogue.FAULTS.values()):
             if kind is not None and kind in lab.faults:
                 lab.inject(Fault(kind, tuple(node.name for node in self._automation.view.nodes)))
 
@@ -207,7 +207,7 @@ class FaultInjector(ExecutorWrapper):
         """Replace the planned faults with those of ``case``. Call this only before the first fault is injected."""
         self._case, self._pending_faults, self._on_injection_point = case, list(case.hits), None
 
-    def revive(self) -> None:
+    def prepare_for_retry(self) -> None:
         """Prepare for the operator's retry: end the faults that affect the operator, and discard all pending faults."""
         if self._on_injection_point is not None:
             self._on_injection_point(lambda _hit: True)
@@ -230,7 +230,7 @@ class FaultInjector(ExecutorWrapper):
         if self._case.core and self._broken_nodes:
             # Select the nodes that stay broken.
             candidates = partial_heal.tolerable_failure_sets(self._lab.view(), [*self._broken_nodes])
-            self.unhealed_nodes = candidates[choose(partial_heal.CHOICE, len(candidates))]
+            self.unhealed_nodes = candidates[choose(partial_heal.BROKEN_NODES_CHOICE, len(candidates))]
             message = (
                 f"nodes left broken: {', '.join(self.unhealed_nodes)}"
                 if self.unhealed_nodes
@@ -240,12 +240,12 @@ class FaultInjector(ExecutorWrapper):
         healing_faults = [Fault(FaultKind.HEAL)]
         for name in self.affected_nodes:
             if name not in self.unhealed_nodes:
-                healing_faults += [Fault(kind, (name,)) for kind in ENDS if kind is not FaultKind.HEAL]
+                healing_faults += [Fault(kind, (name,)) for kind in CLEARING_FAULTS if kind is not FaultKind.HEAL]
         for fault in (*healing_faults, *partial_heal.partitions_to_restore(fired, self.unhealed_nodes)):
             if fault.kind in self._lab.faults:
                 self._lab.inject(fault)
 
-    def await_others(self, seconds: float) -> None:
+    def await_other_actors(self, seconds: float) -> None:
         """Wait up to ``seconds`` of cluster time for concurrent operators to finish or give up."""
         with suppress(WaitTimeout):
             self.wait(
@@ -254,7 +254,7 @@ class FaultInjector(ExecutorWrapper):
                 "the second operator to finish",
             )
 
-    def stop_others(self) -> None:
+    def stop_other_actors(self) -> None:
         """Stop the threads of all concurrent operators."""
         for _, operator, _ in self._second_operators:
             operator.stop()
@@ -381,7 +381,9 @@ class FaultInjector(ExecutorWrapper):
 
     def _inject(self, planned: PlannedFault) -> None:
         fault, node = fault_catalogue.get_fault(planned.trouble), self._resolve_node(planned)
-        injected = InjectedFault(self._lab, planned, fault_context(self._lab.view(), node, over=self._last_step_done))
+        injected = InjectedFault(
+            self._lab, planned, fault_context(self._lab.view(), node, is_after_last_step=self._last_step_done)
+        )
         self._injected.append(injected)
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.hands is None:
@@ -392,7 +394,7 @@ class FaultInjector(ExecutorWrapper):
 
     def _resolve_node(self, planned: PlannedFault) -> str:
         """Return the name of the node that the fault targets, or "" for an operator fault or if no node matches."""
-        return resolve_role(planned.node, self._lab.view(), leaver=self._case.old_node, newcomer=self._case.new_node)
+        return resolve_role(planned.node, self._lab.view(), old_node=self._case.old_node, new_node=self._case.new_node)
 
     def _expect_election(self, database: Database | None) -> None:
         """Schedule this step's election-time faults for the next election in ``database`` (None: in any database).
@@ -433,7 +435,7 @@ class FaultInjector(ExecutorWrapper):
                 partitions = [item for _, item, _ in self._lab.fired() if item.kind in (kind, FaultKind.HEAL)]
                 partitioned = partitions[-1].nodes if partitions and partitions[-1].kind is kind else ()
                 fault = Fault(kind, tuple(dict.fromkeys((*partitioned, node))))
-            if kind in ENDS and self._case.core:
+            if kind in CLEARING_FAULTS and self._case.core:
                 continue  # With partial healing, faults are healed only at the end.
             if delay:
                 self._lab.arm(FaultPlan((TimedFault(delay, fault),)))
@@ -475,9 +477,9 @@ class FaultInjector(ExecutorWrapper):
                     self._context.exempt_quorum_loss(self._lab.now())
                 injected.changed = True
             case OperatorFault.HOLDS:
-                injected.changed = second_operator.set_rollout_paused(self._lab, held=True)
+                injected.changed = second_operator.set_rollout_paused(self._lab, paused=True)
             case OperatorFault.LETS_GO:
-                self._revert(injected, partial(second_operator.set_rollout_paused, held=False))
+                self._revert(injected, partial(second_operator.set_rollout_paused, paused=False))
             case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
                 # Runbooks and scripts do not use the executor for real clusters, whose behavior these faults model.
                 if is_guarded(self._case.wanted.procedure):

@@ -14,12 +14,12 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import find_addresses, host_of
-from harness.cluster.faults import LASTING, PROPERTIES, Fault, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
 from harness.cluster.problem_tags import ValueMismatch
 from harness.util.tagged_text import find_tag
 
-CHOICE = "core: left broken"
+BROKEN_NODES_CHOICE = "core: left broken"
 """The name of the random choice that selects the nodes to leave broken.
 
 Its value is an index into :func:`tolerable_failure_sets`, where 0 heals all nodes.
@@ -28,7 +28,7 @@ Its value is an index into :func:`tolerable_failure_sets`, where 0 heals all nod
 
 def is_lasting(kinds: Iterable[FaultKind]) -> bool:
     """Return whether any of these fault kinds persists until it is explicitly ended."""
-    return not LASTING.isdisjoint(kinds)
+    return not LASTING_FAULTS.isdisjoint(kinds)
 
 
 def tolerable_failure_sets(view: ClusterView, broken: Sequence[str]) -> list[tuple[str, ...]]:
@@ -75,7 +75,7 @@ def partitions_to_restore(done: Sequence[Fault], left: Sequence[str]) -> Iterato
             nodes = fault.nodes if {*fault.nodes} & {*left} else ()
         else:
             nodes = tuple(name for name in fault.nodes if name in left)
-        if PROPERTIES[fault.kind].ended_by is FaultKind.HEAL and nodes:
+        if FAULT_PROPERTIES[fault.kind].ended_by is FaultKind.HEAL and nodes:
             yield replace(fault, nodes=nodes)
 
 

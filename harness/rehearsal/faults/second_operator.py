@@ -196,11 +196,11 @@ def change_template(lab: LabExecutor) -> bool:
     return not _is_paused(lab)
 
 
-def set_rollout_paused(lab: LabExecutor, *, held: bool) -> bool:
+def set_rollout_paused(lab: LabExecutor, *, paused: bool) -> bool:
     """Pause or resume the rollout of ovn-central. Return whether its state changed."""
-    if _is_paused(lab) is held:
+    if _is_paused(lab) is paused:
         return False
-    (lab.pause if held else lab.resume)(CENTRAL)
+    (lab.pause if paused else lab.resume)(CENTRAL)
     return True
 
 
@@ -217,8 +217,8 @@ def _revert_env(lab: LabExecutor, old: Workload, new: Workload, variable: str) -
     return True
 
 
-def pick_uninvolved_member(view: ClusterView, about: tuple[str, ...]) -> str:
-    """Return the last member node that is not one of the nodes ``about``, or "" if there is none."""
+def pick_uninvolved_member(view: ClusterView, involved_nodes: tuple[str, ...]) -> str:
+    """Return the last member node that is not one of the nodes ``involved_nodes``, or "" if there is none."""
     hosts = health.member_hosts(view, DATABASES[0])
-    candidates = [node.name for node in view.labelled() if node.address in hosts and node.name not in about]
+    candidates = [node.name for node in view.labelled() if node.address in hosts and node.name not in involved_nodes]
     return candidates[-1] if candidates else ""

@@ -5,36 +5,38 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 
-Compatibility = Callable[[int, int, int, int], bool]
+CompatibilityCheck = Callable[[int, int, int, int], bool]
 """``meets(a, b, c, d)`` returns whether value b of factor a and value d of factor c may share a row (a < c)."""
 
 Pair = tuple[int, int, int, int]
 
 
-def always(a: int, b: int, c: int, d: int) -> bool:
+def always_compatible(a: int, b: int, c: int, d: int) -> bool:
     return True
 
 
-def value_pairs(sizes: Sequence[int], meets: Compatibility = always) -> Iterator[Pair]:
-    """Yield (factor, value, other factor, other value) for every combination that ``meets`` allows.
+def value_pairs(sizes: Sequence[int], is_compatible: CompatibilityCheck = always_compatible) -> Iterator[Pair]:
+    """Yield (factor, value, other factor, other value) for every combination that ``is_compatible`` allows.
 
     Factor ``i`` has ``sizes[i]`` values.
     """
     for a, c in combinations(range(len(sizes)), 2):
         for b in range(sizes[a]):
-            yield from ((a, b, c, d) for d in range(sizes[c]) if meets(a, b, c, d))
+            yield from ((a, b, c, d) for d in range(sizes[c]) if is_compatible(a, b, c, d))
 
 
-def covering_rows(sizes: Sequence[int], meets: Compatibility = always) -> Iterator[tuple[int, ...]]:
+def covering_rows(
+    sizes: Sequence[int], is_compatible: CompatibilityCheck = always_compatible
+) -> Iterator[tuple[int, ...]]:
     """Yield rows until every allowed pair of values is covered. Factor ``i`` has ``sizes[i]`` values.
 
     A pair is skipped if no complete row can contain it. Rows are built greedily, one at a time, as in AETG (Cohen and
     others, IEEE TSE 23(7), 1997). No randomness is used, so every process generates the same rows.
     """
-    todo = dict.fromkeys(value_pairs(sizes, meets))
+    todo = dict.fromkeys(value_pairs(sizes, is_compatible))
     while todo:
         first = next(iter(todo))
-        row = _complete_row({first[0]: first[1], first[2]: first[3]}, sizes, meets, todo)
+        row = _complete_row({first[0]: first[1], first[2]: first[3]}, sizes, is_compatible, todo)
         if row is None:
             del todo[first]
             continue
@@ -44,7 +46,7 @@ def covering_rows(sizes: Sequence[int], meets: Compatibility = always) -> Iterat
 
 
 def _complete_row(
-    row: dict[int, int], sizes: Sequence[int], is_compatible: Compatibility, uncovered_pairs: dict[Pair, None]
+    row: dict[int, int], sizes: Sequence[int], is_compatible: CompatibilityCheck, uncovered_pairs: dict[Pair, None]
 ) -> dict[int, int] | None:
     """Complete ``row``, preferring the values that cover the most new pairs. Return None if that is impossible."""
     if len(row) == len(sizes):

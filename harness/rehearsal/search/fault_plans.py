@@ -18,22 +18,25 @@ from harness.rehearsal.search.covering_array import covering_rows
 from harness.rehearsal.search.single_faults import InjectionPoint, pseudorandom_order, single_faults
 from harness.tape import ScheduleSource
 
-DEPTHS = (0, 2, 3, 4)
+PCT_DEPTHS = (0, 2, 3, 4)
 """The ways to sample random delays. 0 is uniform, and d > 0 uses priorities that change d - 1 times (PCT)."""
-PAIRS = ("covering", "all")
+PAIR_STRATEGIES = ("covering", "all")
 """The strategies for two faults per run: a pairwise covering array, or every possible pair."""
 
-ROUNDS = 4
-"""The number of rounds in the Feistel network of :func:`shuffled`."""
+FEISTEL_ROUNDS = 4
+"""The number of rounds in the Feistel network of :func:`shuffled_indexes`."""
 
 
 def schedules(count: int, seed: int | None = None) -> list[ScheduleSource]:
     """Return ``count`` schedules, each of which is one variation of the simulator's delays and event order.
 
-    The first uses ``seed``, where None selects the default schedule. The others cycle through :data:`DEPTHS`, so they
-    are sampled either uniformly or with priorities (probabilistic concurrency testing, PCT).
+    The first uses ``seed``, where None selects the default schedule. The others cycle through :data:`PCT_DEPTHS`, so
+    they are sampled either uniformly or with priorities (probabilistic concurrency testing, PCT).
     """
-    return [ScheduleSource(seed), *(ScheduleSource((seed or 0) + n, DEPTHS[n % len(DEPTHS)]) for n in range(1, count))]
+    return [
+        ScheduleSource(seed),
+        *(ScheduleSource((seed or 0) + n, PCT_DEPTHS[n % len(PCT_DEPTHS)]) for n in range(1, count)),
+    ]
 
 
 def with_schedules(cases: Sequence[Case], sources: Sequence[ScheduleSource]) -> Iterator[Case]:
@@ -73,7 +76,7 @@ def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> li
     return [case for *_, case in sorted(ranked, key=lambda entry: entry[:3])]
 
 
-def shuffled(count: int) -> Iterator[int]:
+def shuffled_indexes(count: int) -> Iterator[int]:
     """Yield each number below ``count`` once, in a fixed pseudorandom order and in constant memory.
 
     This uses a four-round Feistel network over the next power of four. Results outside the range are fed through the
@@ -89,7 +92,7 @@ def shuffled(count: int) -> Iterator[int]:
 
 def _permute(value: int, half: int) -> int:
     left, right = value >> half, value & ((1 << half) - 1)
-    for turn in range(ROUNDS):
+    for turn in range(FEISTEL_ROUNDS):
         mixed = hashlib.blake2b(b"%d %d" % (turn, right), digest_size=8).digest()
         left, right = right, left ^ (int.from_bytes(mixed, "big") & ((1 << half) - 1))
     return left << half | right
@@ -110,7 +113,7 @@ class AllPairs:
         return comb(len(self._faults), 2) * len(self._sources)
 
     def __iter__(self) -> Iterator[Case]:
-        for index in shuffled(len(self)):
+        for index in shuffled_indexes(len(self)):
             pair, number = divmod(index, len(self._sources))
             second = (1 + isqrt(1 + 8 * pair)) // 2  # For second fault n, n(n-1)/2 pairs have a smaller second fault.
             faults = self._faults[pair - comb(second, 2)], self._faults[second]
@@ -118,13 +121,16 @@ class AllPairs:
 
 
 def all_pairs(
-    case: Case, places: Sequence[InjectionPoint], troubles: Sequence[NamedFault], sources: Sequence[ScheduleSource] = ()
+    case: Case,
+    injection_points: Sequence[InjectionPoint],
+    named_faults: Sequence[NamedFault],
+    sources: Sequence[ScheduleSource] = (),
 ) -> AllPairs:
     """Return the variants of ``case`` for all pairs of faults. ``sources`` defaults to the case's own schedule.
 
     There are typically millions of pairs, which take days to run.
     """
-    faults = [single.hits[0] for single in single_faults(case, places, troubles)]
+    faults = [single.hits[0] for single in single_faults(case, injection_points, named_faults)]
     return AllPairs(case, faults, sources or (case.source,))
 
 
@@ -166,14 +172,16 @@ class _FaultPairFactors:
         return PlannedFault(point.step, point.position, self.faults[fault_index].name, self.nodes[node])
 
 
-def pairs(case: Case, places: Sequence[InjectionPoint], troubles: Sequence[NamedFault]) -> Iterator[Case]:
+def covering_fault_pairs(
+    case: Case, injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]
+) -> Iterator[Case]:
     """Yield a small set of two-fault variants of ``case``, chosen by pairwise (all-pairs) testing.
 
     Every allowed combination of two factor values (injection points, fault types and nodes) appears in some row of the
     array. If a row has two identical faults, the second is replaced with another fault type.
     """
-    names = dict.fromkeys(name for point in places for name, _ in point.nodes)
-    factors = _FaultPairFactors(places, troubles, ("", *names))
+    names = dict.fromkeys(name for point in injection_points for name, _ in point.nodes)
+    factors = _FaultPairFactors(injection_points, faults, ("", *names))
     for row in covering_rows(factors.sizes, factors.are_compatible):
         first, second = factors.planned_fault(*row[:3]), factors.planned_fault(*row[3:])
         if first == second:

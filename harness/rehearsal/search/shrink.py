@@ -16,7 +16,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import normalize_reason
-from harness.rehearsal.worker_pool import Halt, never
+from harness.rehearsal.worker_pool import StopPredicate, never
 from harness.tape import Edit, ScheduleSource
 
 T = TypeVar("T")
@@ -28,11 +28,11 @@ DEFAULT_MAX_RUNS = 200
 
 @dataclass(frozen=True, slots=True)
 class ShrinkResult:
-    """The smallest failure found after ``runs`` runs. ``whole`` is true if shrinking ran to completion."""
+    """The smallest failure found after ``runs`` runs. ``is_complete`` is true if shrinking ran to completion."""
 
     summary: RunSummary
     runs: int
-    whole: bool
+    is_complete: bool
 
     @property
     def case(self) -> Case:
@@ -46,13 +46,16 @@ def same_failure_predicate(failed: RunSummary) -> FailurePredicate:
 
 
 def shrink(
-    failed: RunSummary, same: FailurePredicate | None = None, runs: int = DEFAULT_MAX_RUNS, halt: Halt = never
+    failed: RunSummary,
+    is_same_failure: FailurePredicate | None = None,
+    runs: int = DEFAULT_MAX_RUNS,
+    should_stop: StopPredicate = never,
 ) -> ShrinkResult:
     """Search the simulator for the smallest case that fails like ``failed``.
 
-    Stop after ``runs`` runs or when ``halt`` returns true.
+    Stop after ``runs`` runs or when ``should_stop`` returns true.
     """
-    shrinker = _Shrinker(failed, same or same_failure_predicate(failed), runs, halt)
+    shrinker = _Shrinker(failed, is_same_failure or same_failure_predicate(failed), runs, should_stop)
     try:
         shrinker.minimize_faults()
         shrinker.move_faults_earlier()
@@ -61,8 +64,8 @@ def shrink(
         shrinker.drop_partial_healing()
         shrinker.minimize_nodes()
     except _Spent:
-        return ShrinkResult(shrinker.best, shrinker.runs, whole=False)
-    return ShrinkResult(shrinker.best, shrinker.runs, whole=True)
+        return ShrinkResult(shrinker.best, shrinker.runs, is_complete=False)
+    return ShrinkResult(shrinker.best, shrinker.runs, is_complete=True)
 
 
 class _Spent(Exception):
@@ -72,7 +75,7 @@ class _Spent(Exception):
 class _Shrinker:
     """The state of one shrink operation. ``best`` is the summary of the smallest case that still fails."""
 
-    def __init__(self, failed: RunSummary, same: FailurePredicate, most: int, halt: Halt) -> None:
+    def __init__(self, failed: RunSummary, same: FailurePredicate, most: int, halt: StopPredicate) -> None:
         self.best = failed
         self.runs = 0
         self._is_same_failure = same

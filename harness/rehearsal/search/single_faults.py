@@ -34,7 +34,7 @@ class InjectionPoint:
     nodes: tuple[tuple[str, tuple[str, ...]], ...]
 
 
-def roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], ...]:
+def find_node_roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], ...]:
     """Return (node, roles) for every node that is a leader, a follower, leaving, joining or first in NODE_IPS."""
     roles_by_node: dict[str, list[str]] = {}
     for database in DATABASES:
@@ -62,7 +62,7 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
         def watch(progress: Progress) -> None:
             if progress.kind not in ("started", "done"):
                 return
-            node_roles = roles(lab.view(), plan)
+            node_roles = find_node_roles(lab.view(), plan)
             title = progress.step.title
             if progress.kind == "started":
                 points.append(InjectionPoint(progress.number, title, Position.BEFORE, node_roles))
@@ -92,11 +92,11 @@ def _sort_key(case: Case) -> bytes:
     return hashlib.sha256(text.encode()).digest()
 
 
-def single_faults(case: Case, places: Sequence[InjectionPoint], wanted: Sequence[NamedFault]) -> list[Case]:
-    """Return one variant of ``case`` per combination of fault type (``wanted``), injection point and target node."""
+def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[Case]:
+    """Return one variant of ``case`` per combination of fault type (``faults``), injection point and target node."""
     planned = []
-    for point in places:
-        for fault in wanted:
+    for point in injection_points:
+        for fault in faults:
             nodes = [""] if fault.hands is not None else [node for node, _ in point.nodes]
             planned += [PlannedFault(point.step, point.position, fault.name, node) for node in nodes]
     return [replace(case, hits=(planned_fault,)) for planned_fault in planned]

@@ -134,14 +134,14 @@ def _build_panel(shown: DisplayedRecording) -> Panel:
             event_log += [(format_time(at), mark.kind.value, clean(mark.words)) for mark in marks]
     members, leaders, stalls = (list[tuple[str, ...]]() for _ in range(3))
     for database in DATABASES:
-        lanes = [lane for lane in recording.lanes if lane.database is database]
+        lanes = [lane for lane in recording.server_timelines if lane.database is database]
         for start, _, state in configuration_intervals(lanes, recording.ended):
-            names = ", ".join(recording.labels.get(host, host) for host in state.members)
+            names = ", ".join(recording.node_names.get(host, host) for host in state.members)
             members.append((str(database), format_time(start), str(len(state.members)), names))
         elected = [
             (state, lane.node)
             for lane in lanes
-            for previous, state in zip((None, *lane.seen), lane.seen, strict=False)
+            for previous, state in zip((None, *lane.states), lane.states, strict=False)
             if state.role == "leader" and (previous is None or previous.role != "leader" or previous.term != state.term)
         ]
         for state, node in sorted(elected, key=lambda pair: pair[0].at):

@@ -33,24 +33,26 @@ def format_number(value: object) -> object:
 
 
 def svg_root(
-    class_: str, words: str, width: float, height: float, *children: Markup, style: str | None = None
+    class_: str, description: str, width: float, height: float, *children: Markup, style: str | None = None
 ) -> Markup:
-    """Build an ``svg`` element with ``words`` as its accessible description."""
-    title, area = element("title", words), f"0 0 {width:.0f} {height:.0f}"
-    return element("svg", title, *children, viewBox=area, style=style, class_=class_, role="img", aria_label=words)
+    """Build an ``svg`` element with ``description`` as its accessible description."""
+    title, area = element("title", description), f"0 0 {width:.0f} {height:.0f}"
+    return element(
+        "svg", title, *children, viewBox=area, style=style, class_=class_, role="img", aria_label=description
+    )
 
 
 def group(*children: object, **attributes: object) -> Markup:
     return element("g", *children, **attributes)
 
 
-def text(x: float, y: float, words: str, class_: str = "", **attributes: object) -> Markup:
-    return element("text", words, x=x, y=y, class_=class_ or None, **attributes)
+def text(x: float, y: float, description: str, class_: str = "", **attributes: object) -> Markup:
+    return element("text", description, x=x, y=y, class_=class_ or None, **attributes)
 
 
-def box(x: float, y: float, width: float, height: float, class_: str, words: str = "") -> Markup:
-    """Build a rectangle with ``words`` as its tooltip."""
-    title = [element("title", words)] if words else []
+def box(x: float, y: float, width: float, height: float, class_: str, description: str = "") -> Markup:
+    """Build a rectangle with ``description`` as its tooltip."""
+    title = [element("title", description)] if description else []
     return element("rect", *title, x=x, y=y, width=max(width, 0.0), height=height, class_=class_)
 
 

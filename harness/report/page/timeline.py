@@ -9,7 +9,7 @@ from typing import TypeVar
 from markupsafe import Markup
 
 from harness.cluster import DATABASES, Database
-from harness.cluster.recording import Lane, MarkKind, Recording, ServerState
+from harness.cluster.recording import MarkKind, Recording, ServerState, ServerTimeline
 from harness.report.page.svg import TimeScale, box, element, format_time, group, line, svg_root, text
 from harness.report.wording import format_count
 from harness.runner.write_probe import probe_failure
@@ -17,7 +17,7 @@ from harness.runner.write_probe import probe_failure
 T = TypeVar("T")
 
 WIDTH = 1000.0
-GUTTER = 210.0
+LABEL_COLUMN_WIDTH = 210.0
 """The width in pixels of the label column to the left of the plot."""
 ROW_HEIGHT = 22.0
 BAR_HEIGHT = 16.0
@@ -41,7 +41,7 @@ class _Chart:
     def __init__(self, run: Recording) -> None:
         self._run = run
         self._end_time = chart_end(run)
-        self._x = TimeScale(run.began, max(self._end_time, run.began + 1), GUTTER, WIDTH - 14)
+        self._x = TimeScale(run.started, max(self._end_time, run.started + 1), LABEL_COLUMN_WIDTH, WIDTH - 14)
         self._y = 8.0
         self._parts: list[Markup] = []
 
@@ -80,12 +80,12 @@ class _Chart:
     # -- Rows --
 
     def _add_row(self, name: str, *marks: Markup, class_: str = "name", height: float = ROW_HEIGHT) -> None:
-        label = text(GUTTER - 24, self._y + 12, name, class_, text_anchor="end")
+        label = text(LABEL_COLUMN_WIDTH - 24, self._y + 12, name, class_, text_anchor="end")
         self._parts.append(group(label, *marks))
         self._y += height
 
     def _draw_database(self, database: Database) -> None:
-        lanes = [lane for lane in self._run.lanes if lane.database is database]
+        lanes = [lane for lane in self._run.server_timelines if lane.database is database]
         if not lanes:
             return
         self._y += 8
@@ -93,7 +93,7 @@ class _Chart:
         bars = []
         for start, end, state in configuration_intervals(lanes, self._end_time):
             left, width = self._x(start), self._x(end) - self._x(start)
-            names = ", ".join(self._run.labels.get(host, host) for host in state.members)
+            names = ", ".join(self._run.node_names.get(host, host) for host in state.members)
             tooltip = f"from {format_time(start)}: {format_count(len(state.members), 'member')}: {names}"
             bars.append(box(left, self._y, width, BAR_HEIGHT, "members", tooltip))
             if width > 12:
@@ -104,10 +104,10 @@ class _Chart:
         self._draw_tolerance(database)
         self._draw_writes(database)
 
-    def _draw_lane(self, lane: Lane) -> Iterator[Markup]:
+    def _draw_lane(self, lane: ServerTimeline) -> Iterator[Markup]:
         changes = [
             next(same_states)
-            for _, same_states in groupby(lane.seen, lambda state: (state.role, state.term, state.sid))
+            for _, same_states in groupby(lane.states, lambda state: (state.role, state.term, state.sid))
         ]
         for start, end, state in state_intervals(changes, self._end_time):
             left, width = self._x(start), self._x(end) - self._x(start)
@@ -127,15 +127,17 @@ class _Chart:
     def _draw_tolerance(self, database: Database) -> None:
         """Draw the database's fault tolerance over time as a step chart. Periods without quorum extend below zero."""
         margins = self._run.margins.get(database, ())
-        known = [margin.servers for margin in margins if margin.servers is not None]
+        known = [margin.tolerated_failures for margin in margins if margin.tolerated_failures is not None]
         if not known:
             return
         top, bottom = max(1, *known), min(0 if len(known) == len(margins) else -1, *known)
         zero = self._y + top * SERVER_HEIGHT + 4
-        marks = [line(GUTTER, zero, WIDTH - 14, zero, "zero")]
+        marks = [line(LABEL_COLUMN_WIDTH, zero, WIDTH - 14, zero, "zero")]
         for value in range(bottom, top + 1):
-            marks.append(text(GUTTER - 4, zero - value * SERVER_HEIGHT + 4, str(value), "small", text_anchor="end"))
-        for start, end, tolerated in _to_intervals([(m.at, m.servers) for m in margins], self._end_time):
+            marks.append(
+                text(LABEL_COLUMN_WIDTH - 4, zero - value * SERVER_HEIGHT + 4, str(value), "small", text_anchor="end")
+            )
+        for start, end, tolerated in _to_intervals([(m.at, m.tolerated_failures) for m in margins], self._end_time):
             left, height = self._x(start), abs(tolerated or 0) * SERVER_HEIGHT
             width = max(self._x(end) - left, 1.5)
             if tolerated is None:
@@ -179,14 +181,16 @@ def chart_end(run: Recording) -> float:
     return max([run.ended, *steps, *(mark.at for mark in run.marks)])
 
 
-def state_intervals(seen: Iterable[ServerState], ended: float) -> Iterator[tuple[float, float, ServerState]]:
+def state_intervals(states: Iterable[ServerState], ended: float) -> Iterator[tuple[float, float, ServerState]]:
     """Return (start, end, state) for each observed state of one server."""
-    return _to_intervals([(item.at, item) for item in seen], ended)
+    return _to_intervals([(item.at, item) for item in states], ended)
 
 
-def configuration_intervals(lanes: Iterable[Lane], ended: float) -> Iterator[tuple[float, float, ServerState]]:
+def configuration_intervals(
+    lanes: Iterable[ServerTimeline], ended: float
+) -> Iterator[tuple[float, float, ServerState]]:
     """Return (start, end, leader state) for each membership configuration, ignoring leaders of outdated terms."""
-    leader_states = [state for lane in lanes for state in lane.seen if state.role == "leader"]
+    leader_states = [state for lane in lanes for state in lane.states if state.role == "leader"]
     changes: list[tuple[float, ServerState]] = []
     highest_term = 0
     for state in sorted(leader_states, key=lambda state: (state.at, state.term)):

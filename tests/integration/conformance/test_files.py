@@ -325,7 +325,7 @@ def test_real_server_and_simulator_accept_same_database_files_from_conformance_c
                 refusals.append(refusal)
                 continue
             opened += 1
-            if simulated.at[number].answers_reads:
+            if simulated.at[number].can_serve_reads:
                 rows = sorted({*(simulated.at[number].rows() or ())})
                 assert wait_for_rows(real, number, rows), (case.name, number, rows, real.rows(number))
                 compared += 1

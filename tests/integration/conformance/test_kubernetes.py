@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from harness.cluster.spec import ClusterSpec
-from harness.pytest_plugin import OPTIONS
+from harness.pytest_plugin import OPTIONS_KEY
 from tests.support.conformance.kube import (
     node_cases,  # noqa: F401  (importing these modules adds their cases to CASES)
     scaling_cases,  # noqa: F401
@@ -98,7 +98,7 @@ def simulated_results(name: str, version: tuple[int, int]) -> list[Any]:
 
 
 def record(request: pytest.FixtureRequest, name: str, observed: Any, version: tuple[int, int]) -> None:
-    report = request.config.stash[OPTIONS].report
+    report = request.config.stash[OPTIONS_KEY].report
     if report is None:
         return
     path = report / "recorded.json"

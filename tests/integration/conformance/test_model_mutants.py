@@ -13,7 +13,7 @@ from fake_raft import startup as opening
 from fake_raft.disk import NoteRecord
 from fake_raft.messages import AppendRequest, Entry
 from fake_raft.process import EFFECT_HANDLERS, Process
-from fake_raft.server import ElectionArmed
+from fake_raft.server import ElectionTimerArmed
 from fake_raft.state import COMMITTING, LEADER, STABLE, RequestElectionJitter, State
 from tests.support.conformance.catalogue import CASES, recorded
 from tests.support.conformance.catalogue.compare import check_simulator, find_difference
@@ -25,7 +25,7 @@ BY_NAME = {case.name: case for case in CASES}
 def random_part_scaled_with_the_timer(patch: Patch) -> None:
     def choose_jitter(self: Any, effect: RequestElectionJitter) -> None:
         jitter = (self._choices.choose("election jitter", 1000) + self._stagger) % 1000
-        self._handle_event(ElectionArmed(jitter * effect.base // 1000))
+        self._handle_event(ElectionTimerArmed(jitter * effect.base // 1000))
 
     patch.setitem(EFFECT_HANDLERS, RequestElectionJitter, choose_jitter)
 
@@ -119,9 +119,9 @@ def joiner_waits_for_the_commit(patch: Patch) -> None:
             original(s, source, request)
 
     from fake_raft.messages import AddServer
-    from fake_raft.server import HANDLERS
+    from fake_raft.server import MESSAGE_HANDLERS
 
-    patch.setitem(HANDLERS, AddServer, add)
+    patch.setitem(MESSAGE_HANDLERS, AddServer, add)
 
 
 def left_file_is_opened(patch: Patch) -> None:
@@ -170,9 +170,9 @@ def phases_are_cleared_on_step_down(patch: Patch) -> None:
 
 
 def reads_need_a_leader(patch: Patch) -> None:
-    original = Process.answers_reads.fget
+    original = Process.can_serve_reads.fget
     assert original is not None
-    patch.setattr(Process, "answers_reads", property(lambda self: original(self) and self._state.leader is not None))
+    patch.setattr(Process, "can_serve_reads", property(lambda self: original(self) and self._state.leader is not None))
 
 
 def compaction_moves_leadership(patch: Patch) -> None:

@@ -288,9 +288,9 @@ def test_failure_is_attributed_to_harmful_request_among_harmless_ones(
     )
     assert next((entry.end for entry in results.attributed_failures(run)), "") == end, (run.reasons, run.output)
     if request_:  # Without an injected bug, the only problem is the outdated address lists.
-        cause = commands.add_causes(controller, spec, [results], 1, StopFlag())[0].cause
+        cause = commands.add_causes(controller, spec, [results], 1, StopFlag())[0].causing_request
         assert cause == [entry for entry in run.changes if request_ in entry.what][index] != run.changes[-1]
-        assert context in run.seen[cause.number]
+        assert context in run.state_by_change[cause.number]
 
 
 @pytest.mark.parametrize("jobs", [1, 4])
@@ -317,7 +317,7 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
         results = EventResults("dead", EVENTS["dead"], make_run(0), make_run(None))
         cause = commands.add_causes(Controller("manager", CONTROLLERS_DIR), ClusterSpec(), [results], jobs, StopFlag())[
             0
-        ].cause
+        ].causing_request
         assert cause == [entry for entry in results.calm.changes if entry.what == central][1], seed
 
 
@@ -341,8 +341,11 @@ time.sleep(1e6)
     controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
     run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec())
     assert run.output.split() == ["ours", "ours", "hello", "key", "3", "403"]
-    assert run.left_out == ("Certificate serving",)
-    assert (run.account, run.refused) == ("ours/keeper", ('list resource "pods" in API group "" at the cluster scope',))
+    assert run.unsupported_objects == ("Certificate serving",)
+    assert (run.service_account, run.denied_requests) == (
+        "ours/keeper",
+        ('list resource "pods" in API group "" at the cluster scope',),
+    )
 
 
 @needs_sandbox

@@ -94,7 +94,7 @@ def test_playbook_includes_its_roles_and_variables():
         "group_vars/all.yml",
         "roles/ovn_member/tasks/main.yml",
     }
-    spec = infer_program_cluster(path, ClusterSpec(spares=1), typed=["ssh fra-cp-4 true"])
+    spec = infer_program_cluster(path, ClusterSpec(spares=1), commands=["ssh fra-cp-4 true"])
     assert (spec.members, spec.addresses()[0], spec.nodes[3]) == (3, "10.50.3.21", ("fra-cp-4", "10.50.3.20"))
 
 

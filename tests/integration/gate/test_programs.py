@@ -68,7 +68,7 @@ def test_gate_uses_interpreter_if_sandbox_is_unavailable(tmp_path: Path, monkeyp
     refused = ovnswap(
         "gate", write(tmp_path, "hidden.sh", f"fence a 2>/dev/null || true\n{RESTART_SCRIPT}"), *QUICK_GATE_OPTIONS
     )
-    assert (refused.exit_code, sandbox.INSTALL in error_message(refused)) == (2, True)
+    assert (refused.exit_code, sandbox.INSTALL_COMMAND in error_message(refused)) == (2, True)
 
 
 class ProgramPair(NamedTuple):
@@ -363,7 +363,7 @@ def test_script_that_waits_for_lost_node_without_timeout_gets_warning(tmp_path: 
     path, spec = Path(write(tmp_path, "wait.sh", text)), ClusterSpec(spares=1)
     run = scripts.run_script(path, spec, [PlannedFault(1, Position.BEFORE, "node-loss", spec.node_names()[3])])
     assert (run.code, run.failures, run.waiting_line) == (None, (), 3)
-    finding = check_missing_timeout(Subject(str(path), "run", "script", str(path), 1, text.encode()), run.last)
+    finding = check_missing_timeout(Subject(str(path), "run", "script", str(path), 1, text.encode()), run.last_call)
     assert (finding.rule, finding.level, finding.line) == ("NO-TIMEOUT", "warning", 3)
 
 
@@ -394,7 +394,7 @@ def test_gate_never_passes_script_that_makes_change_unsupported_by_lab(what: str
             "seconds": 0.0,
         }
         stages = (baseline, replace(baseline, name="faults"))
-        subject_result = GateResult(subject, stages=stages, figures=compute_metrics([]), refused=(refused,), **fields)  # type: ignore
+        subject_result = GateResult(subject, stages=stages, metrics=compute_metrics([]), refused=(refused,), **fields)  # type: ignore
         assert subject_result.verdict == "nothing"
         subject_result.refused = ()
         assert subject_result.verdict == "passed"
@@ -451,9 +451,9 @@ def test_gate_runs_mutated_versions_of_script_and_reports_each_result(tmp_path: 
 def test_immediately_interrupted_program_is_inconclusive(tmp_path: Path) -> None:
     path = write(tmp_path, "swap.sh", DELETE_LOOP_SCRIPT)
     subject = Subject(path, "run", "script", path, 1, DELETE_LOOP_SCRIPT.encode(), base=ClusterSpec(spares=1))
-    subject_result = plays.gate_program(subject, GateSettings(stopped=lambda: True))
-    assert (subject_result.stories, subject_result.verdict) == ((), "nothing")
-    assert subject_result.partial.startswith("interrupted")
+    subject_result = plays.gate_program(subject, GateSettings(should_stop=lambda: True))
+    assert (subject_result.failures, subject_result.verdict) == ((), "nothing")
+    assert subject_result.incomplete_reason.startswith("interrupted")
 
 
 CRICTL = "ssh kube-ovn-control-plane 'crictl stop $(crictl ps -q --name ovn-central)'"
@@ -491,7 +491,7 @@ def test_rebuilt_cluster_does_not_require_kicking_old_members(tmp_path: Path) ->
     end = replace(run.judged.end, violations=("P6: nb server 65e6 joins where 77b0 is still configured",))
     with_violation = replace(run, judged=replace(run.judged, end=end))
     assert with_violation.failures == ()
-    assert end.violations[0] in replace(with_violation, leaderless=()).failures
+    assert end.violations[0] in replace(with_violation, leaderless_databases=()).failures
 
 
 def test_finding_in_loop_is_reported_once(tmp_path: Path) -> None:

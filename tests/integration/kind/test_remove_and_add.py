@@ -14,7 +14,7 @@ from harness.cluster.client_history import History
 from harness.executors.kind.executor import KindExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
-from harness.pytest_plugin import OPTIONS
+from harness.pytest_plugin import OPTIONS_KEY
 from tests.support.kind.operators import CommandResult, Operator, RunningCommand
 from tests.support.kind.outcomes import Client, assert_ended
 
@@ -80,7 +80,7 @@ def test_node_is_removed_and_added_back(
         plan_and_apply(fresh_lab, operator, PlanRequest(procedure, "add", node), client, transcript)
         transcript.add_command(operator.type("status"))
     finally:
-        report = request.config.stash[OPTIONS].report
+        report = request.config.stash[OPTIONS_KEY].report
         if report is not None:
             report.mkdir(parents=True, exist_ok=True)
             (report / f"transcript-{procedure}.txt").write_text("\n".join(transcript.lines) + "\n", encoding="utf-8")

@@ -20,7 +20,7 @@ def test_restore_returns_rows_to_state_of_backup(tmp_path: Path, monkeypatch: py
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setattr(executor, "POLL_INTERVAL", 0.2)
     with start_lab(tmp_path, speed=2.0, backend="ovsdb") as lab:
-        uid = lab.server.identity()
+        uid = lab.server.cluster_uid()
         options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", uid)
         backup_command = ("backup", "--backups", str(tmp_path / "backups"), "--keep", "1", "-o", "json", *options)
 

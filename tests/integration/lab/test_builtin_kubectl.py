@@ -77,7 +77,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     run = scripts.run_script(path, ClusterSpec(spares=1), way=scripts.SANDBOX)
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))
-    return output.split("==\n"), [(change.what, change.by) for change in run.changes]
+    return output.split("==\n"), [(change.what, change.client_name) for change in run.changes]
 
 
 @needs_kubectl

@@ -76,7 +76,7 @@ def test_real_api_server_accepts_manifests_and_grants_permissions_of_apply_only_
             (tmp_path / "config").write_text(json.dumps(config))
             api = ApiServerClient(connect(tmp_path / "config", "real"))
             return permissions.find_missing(
-                api, NAMESPACE, [need for role in roles for need in permissions.ROLES[role]]
+                api, NAMESPACE, [need for role in roles for need in permissions.PERMISSIONS_BY_ROLE[role]]
             )
 
         # The authorizer learns of new bindings asynchronously, and in order. The Job's were created last.
@@ -84,4 +84,7 @@ def test_real_api_server_accepts_manifests_and_grants_permissions_of_apply_only_
         while denied := missing("replace", *REQUIRED_ROLES):
             assert time.monotonic() < deadline, denied
         for workload in ("backup", "status"):
-            assert set(missing(workload, "operate", "clean")) == {*permissions.OPERATE, *permissions.CLEAN}
+            assert set(missing(workload, "operate", "clean")) == {
+                *permissions.OPERATE_PERMISSIONS,
+                *permissions.CLEAN_PERMISSIONS,
+            }

@@ -13,7 +13,7 @@ from harness.addons.lab import practice_report as verdict
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import Infrastructure
-from harness.addons.lab.practice import Practice
+from harness.addons.lab.practice import PracticeSession
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -116,7 +116,7 @@ def test_stall_is_attributed_to_last_controller_change() -> None:
     """Neither the earlier shell command nor the machine event may be reported as the cause."""
     with closing(SimulatedExecutor(ClusterSpec(), Tape())) as cluster:
         clock = LabClock(cluster, 1.0, lambda: 0.0)
-        practice = Practice(cluster, clock)
+        practice = PracticeSession(cluster, clock)
         clock.skip(30)
         cluster.scale(CENTRAL, 0)
         practice.infrastructure.handle_request({"name": "back", "text": BUILTIN_EVENTS, "source": "events.toml"})

@@ -27,7 +27,7 @@ sampled = pytest.mark.sampled("kube in a lab", 4)
 
 
 def connect(lab: Lab) -> KubernetesExecutor:
-    return kube.connect(lab.kubeconfig, CONTEXT, lab.server.identity())
+    return kube.connect(lab.kubeconfig, CONTEXT, lab.server.cluster_uid())
 
 
 @pytest.fixture
@@ -130,7 +130,7 @@ def test_apply_replace_swaps_member(lab: Lab, monkeypatch: pytest.MonkeyPatch) -
     """The lab runs slowly here, because at a higher speed the rollout pause would arrive too late."""
     monkeypatch.setattr(kubernetes, "POLL_INTERVAL", 0.2)
     old, new = SPEC.node_names()[1], SPEC.node_names()[3]
-    options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", lab.server.identity())
+    options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", lab.server.cluster_uid())
     result = ovnswap("apply", "replace", old, "--with", new, "--backend", "kube", *options, "-y")
     assert result.exit_code == 0, result.output
     view = lab.server.call_between_requests(lab.cluster.view)

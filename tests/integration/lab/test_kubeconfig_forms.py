@@ -309,7 +309,7 @@ def test_ovnswap_uses_expected_identity_or_fails_without_showing_credential(
 
 def test_apply_changes_nothing_if_impersonated_user_lacks_permissions(shared_lab: Lab, tmp_path: Path) -> None:
     with prepare_setup(shared_lab, tmp_path, FORMS["impersonation_without_rights"].apply) as setup:
-        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", shared_lab.server.identity())
+        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", shared_lab.server.cluster_uid())
         result = ovnswap("apply", "remove", shared_lab.cluster.spec.node_names()[2], *cluster, "--yes")
         assert result.exit_code == ExitCode.REFUSED
         assert {user.name for resource, user in setup.requests if resource != "users"} == {"viewer"}
@@ -318,7 +318,7 @@ def test_apply_changes_nothing_if_impersonated_user_lacks_permissions(shared_lab
 
 def test_status_reports_exec_failed_if_gateway_blocks_websocket(shared_lab: Lab, tmp_path: Path) -> None:
     with prepare_setup(shared_lab, tmp_path, FORMS["no_websocket"].apply):
-        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", shared_lab.server.identity())
+        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", shared_lab.server.cluster_uid())
         (finding,) = json.loads(ovnswap("status", *cluster, "-o", "json").stdout)["findings"]
     assert finding["id"] == "exec-failed"
     assert "this gateway does not support WebSocket" in finding["why"]

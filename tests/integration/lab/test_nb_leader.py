@@ -33,7 +33,7 @@ def test_printed_commands_remove_nb_leader(verb: str, tmp_path: Path) -> None:
         plan = build_plan(PlanRequest("guarded", verb, LEADER, SPARE), view, lab.files)
     commands = []
     for line in (line for lines in step_commands(plan.steps, view) for line in lines):
-        node = re.match(r"on ([^ ,]+)", line.by_hand)
+        node = re.match(r"on ([^ ,]+)", line.manual_reason)
         # The pause is in simulated time, and stands in for an operator who checks the result.
         commands += [f"ssh {node[1]} '{line.command}'" if node else line.command, "sleep 20"]
     path = tmp_path / "commands.sh"
@@ -45,7 +45,7 @@ def test_printed_commands_remove_nb_leader(verb: str, tmp_path: Path) -> None:
 
 def test_kube_executor_reads_log_of_previous_container(lab: Lab) -> None:
     pytest.importorskip("kubernetes")
-    with closing(kube.connect(lab.kubeconfig, "ovnswap-lab", lab.server.identity())) as executor:
+    with closing(kube.connect(lab.kubeconfig, "ovnswap-lab", lab.server.cluster_uid())) as executor:
         pod = executor.view().pods_of(CENTRAL)[0]
         assert not executor.previous_log(pod.name, 2).ok
 

@@ -14,7 +14,7 @@ from harness import executors
 from harness.addons.lab import client as remote
 from harness.addons.lab import practice_report as verdict
 from harness.addons.lab.clock import LabClock
-from harness.addons.lab.practice import EARLIEST_FAULT, LATEST_FAULT, Practice, prepare
+from harness.addons.lab.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession, prepare
 from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
@@ -47,9 +47,9 @@ def cluster() -> Iterator[SimulatedExecutor]:
 LONG_ARGUMENTS = ("--selector", "x" * 2000)
 
 
-def start_practice(cluster: SimulatedExecutor) -> tuple[Practice, LabClock]:
+def start_practice(cluster: SimulatedExecutor) -> tuple[PracticeSession, LabClock]:
     clock = LabClock(cluster, wall=FakeWallClock())
-    return Practice(cluster, clock), clock
+    return PracticeSession(cluster, clock), clock
 
 
 def test_kubectl_subcommand_is_recognized_after_global_options() -> None:
@@ -127,7 +127,7 @@ def test_same_seed_selects_same_surprise_fault(cluster: SimulatedExecutor) -> No
 
 
 def test_lab_client_can_query_status_and_inject_faults(lab: Lab) -> None:
-    practice = lab.server.call_between_requests(lambda: Practice(lab.cluster, lab.server.clock))
+    practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     lab.server.lab_endpoints |= {"status": practice.status, "fault": practice.inject_fault}
     folder = remote.find_running_lab({})
     assert folder == lab.folder
@@ -144,7 +144,9 @@ def test_lab_status_shows_recorded_run(lab: Lab) -> None:
     metadata = {"name": "ovnswap", "namespace": "kube-system", "annotations": {"ovnswap/runs": runs}}
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}}
     lab.server.call_between_requests(lambda: lab.cluster.kube.store.put(lease))
-    first, *_ = lab.server.call_between_requests(lambda: Practice(lab.cluster, lab.server.clock).status())["lines"]
+    first, *_ = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock).status())[
+        "lines"
+    ]
     assert "remove m2, by ann, at step 27/31" in first
 
 

@@ -65,7 +65,7 @@ def test_printed_plan_commands_make_same_changes_as_exported_script(verb: str, t
     commands = []
     for lines in step_commands(plan.steps, view):
         for line in lines:
-            node = re.match(r"on ([^ ,]+)", line.by_hand)
+            node = re.match(r"on ([^ ,]+)", line.manual_reason)
             commands += [f"ssh {node[1]} '{line.command}'" if node else line.command, OPERATOR_WAIT]
     manual_changes = run_and_list_changes(tmp_path / "typed.sh", "\n".join(commands))
     script = render_script(plan, plan.forecast(view), view).replace("\nnext=${1:-1}\n", MANUAL_STEP_OVERRIDE)

@@ -117,7 +117,7 @@ def test_cli_client_works_with_lab(lab: Lab, tmp_path: Path, client: str) -> Non
             failed[check] = result.stdout
     print(f"\n| {client} | " + " | ".join(f"{check}: {'no' if check in failed else 'yes'}" for check in lines) + " |")
     assert failed == {}
-    assert list(lab.server.unknown) == []
+    assert list(lab.server.unsupported_requests) == []
 
 
 @pytest.mark.parametrize("client", CONTROLLERS)
@@ -141,7 +141,7 @@ def test_controller_framework_works_with_lab(tmp_path: Path, client: str) -> Non
                     failed |= {} if expected in output else {check: output}
             finally:
                 controller.kill()
-        unknown = list(lab.server.unknown)
+        unknown = list(lab.server.unsupported_requests)
     cells = (f"{check}: {'no' if check in failed else 'yes'}" for check in CONTROLLERS[client])
     print(f"\n| {client} | {' | '.join(cells)} |")
     assert (failed, unknown) == ({}, []), log.read_text()

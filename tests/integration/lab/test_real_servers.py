@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.practice import Practice
+from harness.addons.lab.practice import PracticeSession
 from harness.cluster import Database
 from harness.errors import BadInput
 from tests.support.cli import error_message, ovnswap
@@ -45,7 +45,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, real_ovsdb: None) -> It
 
 @needs_kubectl
 def test_member_can_be_removed_with_kubectl(lab: Lab) -> None:
-    practice = lab.server.call_between_requests(lambda: Practice(lab.cluster, lab.server.clock))
+    practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     old, *remaining = (lab.cluster.kube.nodes[name].address for name in (NODE, *lab.cluster.spec.node_names()[:2]))
     for line in REMOVAL_COMMANDS.format(old=old, node=NODE, left=",".join(remaining)).strip().splitlines():
         process = lab.type(line)
@@ -93,7 +93,7 @@ def test_apply_recover_restores_quorum(lab: Lab, monkeypatch: pytest.MonkeyPatch
 
 
 def test_pause_and_resume_faults_affect_real_processes(lab: Lab) -> None:
-    practice = lab.server.call_between_requests(lambda: Practice(lab.cluster, lab.server.clock))
+    practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     assert practice.inject_fault({"fault": "pause", "nodes": [NODE]}) == {"changed": True}
     assert lab.cluster.status(Database.NB, NODE).status is None
     assert practice.inject_fault({"fault": "resume", "nodes": [NODE]}) == {"changed": True}

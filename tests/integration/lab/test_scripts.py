@@ -178,7 +178,7 @@ def test_kubectl_command_after_node_shell_prompt_runs_outside_that_node(tmp_path
     prompt = "root@kube-ovn-control-plane2:~# "
     text = f"{prompt}{KUBECTL} scale deploy kube-ovn-controller --replicas=1\n{prompt}rm /etc/origin/ovn/ovnsb_db.db\n"
     run = scripts.run_script(write_script(tmp_path, text, "session.txt"), SPEC)
-    assert [(entry.by, entry.lines[0]) for entry in run.changes] == [("kubectl scale", 1), ("kubectl exec", 2)]
+    assert [(entry.client_name, entry.lines[0]) for entry in run.changes] == [("kubectl scale", 1), ("kubectl exec", 2)]
     assert "exec in kube-ovn-control-plane2: " in run.changes[1].what
 
 
@@ -277,7 +277,7 @@ def test_script_starts_with_initial_faults_applied(tmp_path: Path) -> None:
     text = "kubectl get node; kubectl -n kube-system rollout restart ds/kube-ovn-cni"
     run = scripts.run_script(write_script(tmp_path, text), lost)
     assert run.output.count("NotReady") == 2
-    assert run.leaderless == ("nb", "sb")
+    assert run.leaderless_databases == ("nb", "sb")
     assert run.failures
     assert not run.has_lost_quorum
 

@@ -57,7 +57,7 @@ def test_api_server_follows_kubernetes_conventions(lab: Lab) -> None:
 
     assert send_request(lab, "/apis/metrics.k8s.io/v1beta1/nodes")[0] == 404
     assert send_request(lab, "/api/v1/namespaces/default", "DELETE")[0] == 403
-    assert list(lab.server.unknown) == ["GET /apis/metrics.k8s.io/v1beta1/nodes"]
+    assert list(lab.server.unsupported_requests) == ["GET /apis/metrics.k8s.io/v1beta1/nodes"]
 
 
 def test_service_account_token_is_limited_by_rbac(lab: Lab) -> None:

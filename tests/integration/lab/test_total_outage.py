@@ -111,7 +111,7 @@ def assert_recovered(lab: Lab, path: Path, rows: dict[Database, frozenset[str]])
     cluster.wait(lambda: not health.all_problems(cluster.view()) or None, TIMEOUT, "a healthy cluster")
     assert has_rows(lab, rows)
     assert collect(lab, path).startswith("safe to work: ")
-    assert not lab.server.unknown
+    assert not lab.server.unsupported_requests
 
 
 def test_cluster_recovers_with_all_nb_rows_if_every_sb_file_is_damaged(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ import pytest
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.run_record import RunRecord, put
+from harness.cluster.run_record import RunRecord, upsert_record
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitVoter, Remove
@@ -123,7 +123,7 @@ def test_rollback_continues_after_repair_of_rejoined_node(lab, tmp_path, monkeyp
     ],
 )
 def test_later_run_closes_unfinished_run_only_if_it_takes_over_same_change(change, later, stays_open):
-    assert put([RunRecord("1", *change)], later)[0].is_open is stays_open
+    assert upsert_record([RunRecord("1", *change)], later)[0].is_open is stays_open
 
 
 def test_resumed_run_pauses_rollout_again_after_external_unpause(lab, tmp_path, monkeypatch):

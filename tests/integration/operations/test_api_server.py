@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.lab.server.app import NAME, ApiServer
+from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import OLD_NODE, ovnswap
@@ -26,9 +26,9 @@ def test_server_dry_run_sends_patches_and_changes_nothing(tmp_path: Path, monkey
             "--kubeconfig",
             str(tmp_path / "config"),
             "--context",
-            NAME,
+            KUBECONFIG_NAME,
             "--allow-cluster",
-            server.identity(),
+            server.cluster_uid(),
         )
         before = server.call_between_requests(lab.view)
         result = ovnswap(*REPLACE, "--backend", "kube", *cluster_options, "--dry-run", "server")

@@ -16,7 +16,7 @@ from harness import ClusterRef, back_up_cluster
 from harness.cluster import DATABASES, Database
 from harness.cluster.backup_file import as_standalone, find_damage
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.names import COPY
+from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import BadInput, ExitCode, Locked, Refused
 from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands, pod_exec
@@ -285,8 +285,8 @@ def test_backup_during_locked_run_uses_separate_directory_in_pod(backups, tmp_pa
         holder: KubernetesExecutor = connect_kube_executor(backups.operators.lab, tmp_path, patch)
     monkeypatch.setattr(pod_exec, "run", lambda *call: commands.extend(call[2]) or run(*call))
     backups.create()
-    assert f"/etc/ovn/{COPY}" not in commands
+    assert f"/etc/ovn/{COPY_DIRECTORY}" not in commands
     holder.check_can_change()
     assert holder.backup(NB, "kube-ovn-control-plane").ok
-    assert f"/etc/ovn/{COPY}" in commands
+    assert f"/etc/ovn/{COPY_DIRECTORY}" in commands
     holder.close()

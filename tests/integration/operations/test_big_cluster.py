@@ -46,7 +46,9 @@ class LargeCluster:
 
     def outdated_ovs_nodes(self) -> list[str | None]:
         view = self.lab.view()
-        return [pod.node for pod in rollout_order.outdated(view, view.workload("ovs-ovn")) if view.node(pod.node).ready]
+        return [
+            pod.node for pod in rollout_order.outdated_pods(view, view.workload("ovs-ovn")) if view.node(pod.node).ready
+        ]
 
     def restart_ovs_pods(self, meanwhile: Callable[[], object]) -> None:
         """Plan an addition, call ``meanwhile`` after the initial listing, and run only the steps for ovs-ovn."""
@@ -168,8 +170,8 @@ def test_cache_polls_node_of_deleted_ovs_pod_until_replacement_is_ready(monkeypa
     cluster = healthy(3, 2)
     old = next(pod for pod in cluster.pods if pod.node == E)
     answers = [[old], [], [replace(old, name="successor")]]
-    monkeypatch.setattr(kube_objects, "container_with", lambda *_: "")
-    monkeypatch.setattr(kube_objects, "pod", lambda item, *_: item["spec"])
+    monkeypatch.setattr(kube_objects, "container_with_variable", lambda *_: "")
+    monkeypatch.setattr(kube_objects, "parse_pod", lambda item, *_: item["spec"])
     cache = filled_cache(cluster, list=lambda *_: [{"spec": pod} for pod in answers.pop(0)])
     assert cache.track_restart(cluster.pod_on(A).name)
     assert cache.track_restart(old.name)

@@ -20,7 +20,7 @@ import pytest
 from click.testing import Result
 
 from harness.cli.app import COMMANDS, cli
-from harness.cluster.run_record import user
+from harness.cluster.run_record import current_user
 from harness.operations import settings as run_settings
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.golden import check
@@ -56,7 +56,7 @@ AFTER_KILLED_RUN = {
 VOLATILE = {
     r"\b(kube|sim)-\d{8}-\d{6}-\d+(-\d+)?": r"\1-RUN",
     r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\dZ| UTC)": "TIME",
-    rf"{re.escape(user())}( on |@){re.escape(socket.gethostname())}": r"USER\1HOST",
+    rf"{re.escape(current_user())}( on |@){re.escape(socket.gethostname())}": r"USER\1HOST",
     r"\b\d+ s ago": "N s ago",
 }
 

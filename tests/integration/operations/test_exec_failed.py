@@ -101,8 +101,8 @@ def test_state_is_not_unknown_if_exec_fails_only_on_nodes_that_are_not_ready_or_
     view = healthy(3).view()
     reports = tuple(Report(report.node, report.database, None, ERROR, query_failed=True) for report in view.reports)
     view = replace(view, reports=reports, nodes=tuple(replace(node, ready=node.name != A) for node in view.nodes))
-    assert access.unknown_state(view, gone=[B]) is not None
-    assert access.unknown_state(view, gone=[B, view.node(C).address]) is None
+    assert access.unknown_state(view, lost_nodes=[B]) is not None
+    assert access.unknown_state(view, lost_nodes=[B, view.node(C).address]) is None
 
 
 @pytest.mark.parametrize(

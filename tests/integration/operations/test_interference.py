@@ -51,7 +51,7 @@ def outdated(lab: SimulatedExecutor) -> int:
     view = lab.view()
     central = view.workload(CENTRAL)
     assert central is not None
-    return len(rollout_order.outdated(view, central))
+    return len(rollout_order.outdated_pods(view, central))
 
 
 def is_paused(lab: SimulatedExecutor) -> bool:
@@ -312,8 +312,8 @@ def test_run_replaces_no_pod_if_member_dies_during_min_ready_seconds(
 
     plan = build_allowed_plan(real, "remove", NODES[2])
     session = MonitoredExecutor(real, plan=plan)
-    assert session.attempt(plan, watch=watch).how == "stopped"
-    assert (is_paused(lab), session.lowest) == (True, {"nb": 0, "sb": 0})
+    assert session.attempt(plan, watch=watch).outcome == "stopped"
+    assert (is_paused(lab), session.lowest_tolerance) == (True, {"nb": 0, "sb": 0})
 
 
 def test_run_moves_leadership_to_node_in_ovn_db_ips_before_it_stops(operators: Operators) -> None:

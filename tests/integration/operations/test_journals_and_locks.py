@@ -115,7 +115,7 @@ def test_run_stops_if_lock_was_taken_over_during_suspend(operators: Operators, m
 
     def sleep() -> None:
         operators.edit_lock({"run-id": "kube-colleague"})
-        monkeypatch.setattr(lease, "_elapsed", lambda: operators.lab.now() + 3600.0)
+        monkeypatch.setattr(lease, "_monotonic_time", lambda: operators.lab.now() + 3600.0)
 
     operators.before("set_env", sleep)
     result = operators.type(*REPLACE, "--no-writes")

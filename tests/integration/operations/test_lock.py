@@ -133,7 +133,7 @@ def test_acquire_succeeds_if_first_response_is_lost(real, other, arrives: bool) 
 )
 def test_lock_holder_is_considered_dead_only_in_same_pid_namespace(lab, real, other, notes, taken: bool) -> None:
     notes = {f"ovnswap/{key}": value for key, value in (notes | {"pid": str(2**22 + 1)}).items()}
-    lab.kube.store.patch("Lease", "kube-system", lease.NAME, {"metadata": {"annotations": notes}})
+    lab.kube.store.patch("Lease", "kube-system", lease.LEASE_NAME, {"metadata": {"annotations": notes}})
     with nullcontext() if taken else pytest.raises(Locked, match="run this-run"):
         assert other().acquire("run-2").run_id == "this-run"
 

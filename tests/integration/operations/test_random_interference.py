@@ -130,8 +130,8 @@ def test_change_finishes_despite_interference(seed: int, tmp_path: Path) -> None
                         undo.append(interfere(lab, real))
 
                 attempt = MonitoredExecutor(real, plan=plan).attempt(plan, watch=watch)
-                ends.append(attempt.how if attempt.how == "done" else attempt.reason)
-                if attempt.how != "done":
+                ends.append(attempt.outcome if attempt.outcome == "done" else attempt.reason)
+                if attempt.outcome != "done":
                     lab.sleep(300.0)  # An operator needs time to notice that the run has stopped.
                     undo[0]()
                 real.lock.release()
@@ -185,10 +185,10 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
                 if text.startswith(f"{at}/") and not undo:
                     undo.append(KINDS[seed](lab, real))
 
-            monkeypatch.setattr(lease.LeaseLock, "step", property(step.fget, begins))
+            monkeypatch.setattr(lease.LeaseLock, "set_current_step", property(step.fget, begins))
             return prepare(real, run_id, say)
 
-        step = lease.LeaseLock.step
+        step = lease.LeaseLock.set_current_step
         monkeypatch.setattr(operate, "acquire_lock", interfered)
         ended = operators.type(*command.split(), *flags)
         assert undo, ended.output

@@ -17,7 +17,7 @@ from harness.executor import Reply
 from harness.operations.changes import AT_SAFE_POINT
 from harness.operations.history import resume_advice, rollback_request
 from harness.procedures.request import PlanRequest, build_plan
-from harness.rehearsal.durations import UNKNOWN, estimate_durations
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
 from harness.runner.write_probe import WriteProbe
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions, numbers_in
@@ -156,7 +156,7 @@ def test_resume_replans_if_rollout_advances_during_confirmation(
     lab.view()  # Refresh the executor's cached state before the change.
     lab.resume(CENTRAL)
     lab.wait(
-        lambda: len(rollout_order.outdated(lab.view(), lab.view().workload(CENTRAL))) == 1,
+        lambda: len(rollout_order.outdated_pods(lab.view(), lab.view().workload(CENTRAL))) == 1,
         300,
         "two pods to be replaced",
     )
@@ -191,7 +191,7 @@ def test_duration_is_unknown_if_simulator_cannot_reproduce_partial_state(operato
     operators.killed_at("resume ovn-central", *REPLACE)  # Only the client pods still have to restart.
     view = operators.lab.view()
     plan = build_plan(PlanRequest("guarded", "replace", OLD, SPARE), view, operators.lab.files)
-    assert estimate_durations(plan, view) == UNKNOWN
+    assert estimate_durations(plan, view) == UNKNOWN_DURATIONS
 
 
 def test_rollback_is_rejected_if_old_node_was_deleted() -> None:

@@ -28,11 +28,11 @@ OPEN = RunRecord("1", "add", MEMBER)
 )
 def test_completed_membership_change_supersedes_open_run(later: RunRecord, is_superseded: bool) -> None:
     assert run_record.unfinished([OPEN, later]) == (None if is_superseded else OPEN)
-    assert (run_record.put([OPEN], later)[0].state == CONTINUED) is is_superseded
+    assert (run_record.upsert_record([OPEN], later)[0].state == CONTINUED) is is_superseded
 
 
 def test_stopped_run_does_not_supersede_open_run() -> None:
-    assert run_record.put([OPEN], RunRecord("2", "remove", "a", state=STOPPED))[0].is_open
+    assert run_record.upsert_record([OPEN], RunRecord("2", "remove", "a", state=STOPPED))[0].is_open
 
 
 @pytest.mark.parametrize(

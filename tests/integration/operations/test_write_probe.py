@@ -40,7 +40,7 @@ def test_probe_writes_survive_leader_change_and_key_is_removed(
             return Reply(1, "no such pidfile")
         node = next(candidate.node for candidate in lab.view().pods if candidate.name == pod)
         database = next(db for db in DATABASES if db.schema in command[-1])
-        own = f"unix:{lab.machines.require_machine(node).socket(database)}"  # type: ignore[attr-defined]
+        own = f"unix:{lab.machines.require_machine(node).database_socket_path(database)}"  # type: ignore[attr-defined]
         done = subprocess.run([*command[:3], own, *command[4:]], capture_output=True, text=True, check=False)
         return Reply(done.returncode, done.stdout or done.stderr)
 

@@ -37,7 +37,7 @@ def plan_script_command(file: Path) -> list[str]:
 
 
 def kube_backend_command(file: Path) -> list[str]:
-    return ["sh", "-c", ovsdb_commands._BACKUP, "backup", f"/etc/ovn/{lines.COPY}", str(file)]
+    return ["sh", "-c", ovsdb_commands._BACKUP_SCRIPT, "backup", f"/etc/ovn/{lines.COPY_DIRECTORY}", str(file)]
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def run(args: list[str], file: Path, **environment: str) -> subprocess.Completed
 def test_copy_outputs_database_and_removes_temporary_files(
     build_command: Callable[[Path], list[str]], file: Path
 ) -> None:
-    (file.parent / lines.COPY).mkdir()  # Simulate the leftovers of a dropped connection.
+    (file.parent / lines.COPY_DIRECTORY).mkdir()  # Simulate the leftovers of a dropped connection.
     before = {file.name, f".{file.name}.~lock~"}
     result = run(build_command(file), file)
     assert result.returncode == 0, result.stderr
@@ -76,7 +76,7 @@ def test_interrupted_copy_does_not_block_next_copy(build_command: Callable[[Path
 
     Without CAP_DAC_OVERRIDE, that also blocks root.
     """
-    leftover = file.parent / lines.COPY
+    leftover = file.parent / lines.COPY_DIRECTORY
     leftover.mkdir()
     (leftover / "db").touch()
     leftover.chmod(0o600)
@@ -108,4 +108,4 @@ def test_copy_is_refused_if_disk_space_is_low(build_command: Callable[[Path], li
     assert result.returncode == 1
     assert re.search(rb"(no room|not enough disk space) for a copy", result.stderr)
     assert not result.stdout
-    assert not (file.parent / lines.COPY).exists()
+    assert not (file.parent / lines.COPY_DIRECTORY).exists()

@@ -251,7 +251,7 @@ def test_saved_header_restores_server_id_after_file_loss(create_executor: Execut
     )
     before = executor.status(Database.SB, node).status
     assert before is not None
-    (executor.machines.hosts[node].file(Database.SB)).unlink()
+    (executor.machines.hosts[node].database_path(Database.SB)).unlink()
     assert executor.inject(Fault(FaultKind.CRASH, (node,)))
 
     def has_rejoined() -> bool:
@@ -365,7 +365,7 @@ def test_kept_cluster_survives_close_and_sweep() -> None:
     try:
         assert executor.where().is_dir()
         assert running_pids(pids) == pids
-        assert run_directories.sweep() == ()
+        assert run_directories.remove_abandoned_directories() == ()
     finally:
         run_directories.remove(executor.where())
     assert executor.leftovers() == []
@@ -444,10 +444,10 @@ def test_sigint_cleans_up_running_cluster(run: ChildRun) -> None:
 
 
 def test_sigint_cleans_up_during_cluster_creation(run: ChildRun) -> None:
-    while not linux.processes_with("OVNSWAP_RUN", str(run.directory)):
+    while not linux.processes_with_variable("OVNSWAP_RUN", str(run.directory)):
         assert run.process.poll() is None
     assert "KeyboardInterrupt" in run.stop_with_signal(signal.SIGINT)
-    assert linux.processes_with("OVNSWAP_RUN", str(run.directory)) == []
+    assert linux.processes_with_variable("OVNSWAP_RUN", str(run.directory)) == []
     assert not run.directory.exists()
 
 
@@ -457,5 +457,5 @@ def test_sigkill_stops_servers_and_sweep_removes_directory(run: ChildRun) -> Non
     psutil.wait_procs([psutil.Process(pid) for pid in pids if psutil.pid_exists(pid)], timeout=10)
     assert running_pids(pids) == [], "the kernel kills children when their parent dies"
     assert run.directory.exists()
-    assert run.directory in run_directories.sweep()
+    assert run.directory in run_directories.remove_abandoned_directories()
     assert not run.directory.exists()

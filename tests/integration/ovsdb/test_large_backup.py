@@ -121,5 +121,5 @@ def test_restore_delivers_backup_to_ovsdb_client(container, tmp_path, missing):
 def test_status_query_fails_if_storage_query_gets_no_response(container, code, has_status):
     """An old server rejects the storage query with exit code 2."""
     container.install("ovn-appctl", f'[ "$5" = cluster/status ] || exit {code}')
-    command = ["sh", "-c", ovsdb_commands._STATUS, "status", "1", NB.control, NB.schema, f"/etc/ovn/{NB.file}"]
+    command = ["sh", "-c", ovsdb_commands._STATUS_SCRIPT, "status", "1", NB.control, NB.schema, f"/etc/ovn/{NB.file}"]
     assert container.run(None, CONTAINER_REF, command, 0).ok == has_status

@@ -86,7 +86,7 @@ def test_restore_recovers_backup_after_total_data_loss(tmp_path) -> None:
             run(lab, build_plan(request, lab.view(), lab.files))
         command = shlex.split(refused.value.todo.partition(" -- ")[2].partition(";")[0])
         host = lab.machines.hosts[lab.view().leader(NB)[0]]
-        subprocess.run([command[0], f"--db=unix:{host.socket(NB)}", *command[1:]], check=True)
+        subprocess.run([command[0], f"--db=unix:{host.database_socket_path(NB)}", *command[1:]], check=True)
         run(lab, build_plan(request, lab.view(), lab.files))
         wait_for_rows(lab, rows)
         assert len({lab.view().cluster_id(database) for database in DATABASES}) == 2
@@ -132,7 +132,7 @@ def test_recover_uses_backup_files_left_by_start_script() -> None:
         lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
         machines = [lab.machines.hosts[node] for node in (A, B, C)]
         for machine, other in zip(machines, (*machines[1:], machines[0]), strict=True):
-            file = machine.file(NB)
+            file = machine.database_path(NB)
             file.rename(file.with_name(f"{file.name}.backup-1766390000-ab12cd"))
             addresses = machine.raft_address(NB), other.raft_address(NB)
             subprocess.run(["ovsdb-tool", "join-cluster", file, NB.schema, *addresses], check=True)

@@ -33,7 +33,7 @@ def test_lint_kills_most_mutants_without_running_them(name: str) -> None:
     default_cluster = clusters.mutant_clusters(subject)[0]
     all_mutations = list(mutations.list_mutations(default_cluster.plan, default_cluster.view))
     static_results = [scoring.evaluate_without_running(default_cluster, mutation) for mutation in all_mutations]
-    killed = sum(result is not None and result.how == LINT for result in static_results)
+    killed = sum(result is not None and result.outcome == LINT for result in static_results)
     assert killed > 0.5 * len(all_mutations)
     hidden = [mutation for mutation, result in zip(all_mutations, static_results, strict=True) if result is None]
     assert {mutation.split()[0] for mutation in hidden} <= HIDDEN
@@ -62,8 +62,8 @@ def test_fault_injection_kills_mutants_that_lint_misses(mutant: str, how: str, b
     where = clusters.mutant_clusters(subject)
     assert mutant in mutations.list_mutations(where[0].plan, where[0].view)
     result = runs.run_mutant((where, mutant))
-    assert result.how == how
-    assert re.match(by, result.by), result.by
+    assert result.outcome == how
+    assert re.match(by, result.reason), result.reason
 
 
 EQUIVALENTS = {
@@ -106,9 +106,9 @@ def test_score_excludes_equivalent_mutants() -> None:
 def test_run_limit_and_time_budget_restrict_mutants_tested() -> None:
     (subject,) = built_in_subjects("guarded:remove")
     sample = scoring.score_plan_mutants(subject, GateSettings(runs=3, budget=None))
-    assert len(sample.fates) == 3
-    assert not sample.few
-    assert len(scoring.score_plan_mutants(subject, replace(GateSettings(), budget=0.0)).fates) == 1
+    assert len(sample.results) == 3
+    assert not sample.has_too_few_mutants
+    assert len(scoring.score_plan_mutants(subject, replace(GateSettings(), budget=0.0)).results) == 1
 
 
 def test_score_is_inconclusive_if_too_few_mutants_are_tested() -> None:
@@ -149,7 +149,7 @@ def test_mutant_counts_as_killed_only_if_failure_reproduces_with_other_seeds(
     monkeypatch.setattr(runs, "evaluate_mutant_run", evaluate)
     monkeypatch.setattr(runs.single_run, "run", fake_run)
     result = runs.run_mutant(((default_cluster,), mutant))
-    assert result.how == how
+    assert result.outcome == how
     assert result.runs == (2 if how == RUN else len(list(clusters.generate_mutant_cases(default_cluster, mutant))))
 
 
@@ -226,7 +226,7 @@ def test_mutant_is_not_equivalent_if_confirmation_run_detects_it() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     remove = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("Remove(nb"))
     claim = MutantResult(f"unawaited {remove}", EQUIVALENT, "a false claim", 0, default_cluster.case)
-    assert runs.confirm_equivalence(((default_cluster,), claim)).how == RUN
+    assert runs.confirm_equivalence(((default_cluster,), claim)).outcome == RUN
 
 
 @pytest.mark.sampled("searches", 6)

@@ -50,11 +50,13 @@ def test_search_finds_lost_acknowledged_writes(search_result: hunt.SearchResult)
 
 def test_failure_shrinks_to_two_faults_with_default_schedule(minimized: ShrinkResult) -> None:
     """The leader is partitioned before a kick. A second node is partitioned with it when the next leader is elected."""
-    assert minimized.whole
+    assert minimized.is_complete
     first, second = minimized.case.hits
     assert (first.node, second.position) == (FIRST, Position.ELECTED)
     assert minimized.case.source == ScheduleSource()
-    assert determinism.digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"
+    assert determinism.compute_run_digests([minimized.case]) == [minimized.summary.digest], (
+        "another process ran it differently"
+    )
 
 
 def test_search_finds_no_failure_in_guarded_procedure() -> None:
@@ -66,7 +68,7 @@ def test_model_is_safe_only_if_changes_wait_for_commit_in_current_term(bounds: B
     """``bench/configurations.py`` checks larger bounds, with more elections and longer logs."""
     proof = explore(GATED, bounds)
     assert isinstance(proof, Certificate)
-    assert proof.complete
+    assert proof.is_complete
     broken = explore(OVSDB, bounds)
     assert isinstance(broken, Violation)
     assert broken.broken in (Property.ONE_LEADER, Property.COMPLETENESS, Property.STATE_MACHINE)

@@ -86,4 +86,4 @@ def test_run_rejects_unknown_mutation() -> None:
 
 
 def test_every_mutation_kind_applies_to_removal_plan() -> None:
-    assert {mutation.split()[0] for mutation in all_mutations()} == set(mutations.KINDS)
+    assert {mutation.split()[0] for mutation in all_mutations()} == set(mutations.MUTATION_KINDS)

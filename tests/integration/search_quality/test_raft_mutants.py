@@ -75,7 +75,7 @@ def test_search_finds_and_shrinks_raft_mutant(mutant: RaftMutant, monkeypatch: p
     assert result.summary is not None, f"no failure found in {result.runs} runs"
     assert mutant.invariant in violated_invariants(result.summary), result.summary.reasons
     minimized = shrink.shrink(result.summary, violates(mutant.invariant))
-    assert minimized.whole
+    assert minimized.is_complete
     assert len(minimized.case.hits) <= mutant.faults
     assert minimized.case.source == ScheduleSource()
 
@@ -91,4 +91,4 @@ def test_failing_case_passes_without_mutant() -> None:
     assert result is not None
     unmutated = single_run.run(result.case)
     assert not unmutated.has_failed
-    assert determinism.digests([result.case]) == [unmutated.digest] != [result.digest]
+    assert determinism.compute_run_digests([result.case]) == [unmutated.digest] != [result.digest]

@@ -88,7 +88,9 @@ def test_mutant_recorded_as_equivalent_still_survives_confirmation_runs(label: s
     recorded = RECORDS[label].mutants[name]
     claim = MutantResult(name, EQUIVALENT, recorded.by, 0, clusters_for(label)[0].case)
     result = mutant_runs.confirm_equivalence((clusters_for(label), claim))
-    assert (result.how, result.runs) == (EQUIVALENT, mutant_runs.CONFIRMATION_RUNS), f"{result.by} -> run make mutants"
+    assert (result.outcome, result.runs) == (EQUIVALENT, mutant_runs.CONFIRMATION_RUNS), (
+        f"{result.reason} -> run make mutants"
+    )
 
 
 def test_every_recorded_equivalence_has_enough_confirmation_runs() -> None:
@@ -116,12 +118,12 @@ def test_mutant_record_is_complete_and_agrees_with_static_analysis(label: str) -
         result, recorded = scoring.evaluate_without_running(default_cluster, name), record.mutants[name]
         if result is None:
             assert recorded.how in (RUN, MONITOR, SURVIVED) or name.startswith("twice "), name
-        elif result.how == EQUIVALENT and recorded.how in (RUN, MONITOR):
+        elif result.outcome == EQUIVALENT and recorded.how in (RUN, MONITOR):
             assert recorded.runs <= mutant_runs.CONFIRMATION_RUNS, (
                 f"{name} is classified as equivalent, but was killed after its confirmation runs"
             )
         else:
-            assert (result.how, result.by) == (recorded.how, recorded.by), name
+            assert (result.outcome, result.reason) == (recorded.how, recorded.by), name
 
 
 def test_guarded_procedures_reach_minimum_mutation_score() -> None:

@@ -33,7 +33,9 @@ def test_shrinking_removes_all_faults_that_mutant_does_not_need_to_fail(mutation
     failed = single_run.run(replace(CASE, mutation=mutation, hits=NOISE))
     assert failed.has_failed
     minimized = shrink.shrink(failed)
-    assert minimized.whole
+    assert minimized.is_complete
     assert (minimized.case.hits, minimized.case.source, minimized.case.spec.spares) == ((), ScheduleSource(), 0)
     assert minimized.runs <= MAX_SHRINK_RUNS[mutation]
-    assert determinism.digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"
+    assert determinism.compute_run_digests([minimized.case]) == [minimized.summary.digest], (
+        "another process ran it differently"
+    )

@@ -90,7 +90,7 @@ MUTANTS = {
         f"{INTERFERENCE}::test_election_timeout_follows_election_timer_of_servers",
     ),
     "lock acquired without precondition": SourceMutant(
-        "harness.executors.kube.lease:_put",
+        "harness.executors.kube.lease:_write_lease",
         'meta["resourceVersion"] = item["metadata"]["resourceVersion"]',
         "pass",
         f"{LOCK}::test_only_one_of_two_racing_runs_acquires_lock",

@@ -118,7 +118,7 @@ def observable_state(process: Process) -> tuple[object, ...]:
     disk = process.disk
     return (
         *(process.alive, process.paused, process.death, process.error, process.is_leader, process.connected),
-        *(process.term, process.rows(), process.answers_reads, process.configuration(), process.probe_ms),
+        *(process.term, process.rows(), process.can_serve_reads, process.configuration(), process.probe_ms),
         *(process.status(), disk.header, [record_fields(record) for record in disk.records], disk.synced),
     )
 

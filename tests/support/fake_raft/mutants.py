@@ -137,7 +137,7 @@ def deposed_leader_is_obeyed(patch: Patch) -> None:
             elections.adopt_term(s, request.term)
         replication.handle_append_request(s, source, request)
 
-    patch.setitem(server.HANDLERS, AppendRequest, append_request)
+    patch.setitem(server.MESSAGE_HANDLERS, AppendRequest, append_request)
 
 
 # -- client guarantees ------------------------------------------------------------------------------------------------

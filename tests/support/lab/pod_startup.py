@@ -39,7 +39,7 @@ ALLOCATED = "ovn.kubernetes.io/allocated"
 """The annotation that the controller sets on a pod after it has assigned an address and created the port in nb."""
 POD_INTERVAL = 2.0
 """The number of seconds between two new pods."""
-PROCEDURES = {"guarded": (guarded, scenario.Pace()), "documented": (documented, scenario.CAREFUL)}
+PROCEDURES = {"guarded": (guarded, scenario.Pace()), "documented": (documented, scenario.CAREFUL_PACE)}
 LOGS = Path("/var/log/kube-ovn")
 ISOLATION_SCRIPT = f'ip link set lo up; mount -t tmpfs none /var/log; mkdir {LOGS}; ISOLATED=1 exec "$@"'
 START_TIME = time.monotonic()
@@ -128,7 +128,7 @@ def running_controller_pods(lab):
             and kube_objects.is_container_running(item, "kube-ovn-controller")
             and "deletionTimestamp" not in item["metadata"]
         ):
-            env = kube_objects.environment(item["spec"], "kube-ovn-controller")
+            env = kube_objects.container_environment(item["spec"], "kube-ovn-controller")
             yield SimpleNamespace(name=item["metadata"]["name"], node=item["spec"]["nodeName"], env=env)
 
 

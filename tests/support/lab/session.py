@@ -63,4 +63,4 @@ def start_lab(home: Path, spec: ClusterSpec = SPEC, speed: float = SPEED, backen
         practice.prepare(cluster)
         with closing(ApiServer(cluster, speed)) as server, surroundings.state_directory(server) as folder:
             base_env = {**os.environ, "HOME": str(home)}
-            yield Lab(cluster, server, folder, surroundings.environment(folder, speed, base_env))
+            yield Lab(cluster, server, folder, surroundings.build_environment(folder, speed, base_env))

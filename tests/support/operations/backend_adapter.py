@@ -88,8 +88,8 @@ class LabApi(kube_api.ApiServerClient):
         verb, noun = match.groups()
         kind = next(resource for resource in self.objects.resources if resource.kind.lower() == noun.replace("_", ""))
         if kind.kind.endswith("Review"):
-            user = self._access.user(f"Bearer {self._access.token}")
-            return {"status": self._access.review(user, kind, args[0].get("spec", {}))}
+            user = self._access.authenticate(f"Bearer {self._access.token}")
+            return {"status": self._access.review_status(user, kind, args[0].get("spec", {}))}
         rest = list(args)
         name = rest.pop(0) if verb in ("read", "patch", "delete", "replace") else ""
         namespace = rest.pop(0) if "_namespaced_" in method else ""
@@ -229,7 +229,7 @@ def use_lab_clock(lab: SimulatedExecutor, monkeypatch: pytest.MonkeyPatch) -> No
         monkeypatch.setattr(module, "time", clock)
     parts = {name: getattr(threading, name) for name in ("Event", "Lock")}
     monkeypatch.setattr(lease, "threading", SimpleNamespace(**parts, Thread=partial(Renewals, lab)))
-    monkeypatch.setattr(lease, "_elapsed", lab.now)
+    monkeypatch.setattr(lease, "_monotonic_time", lab.now)
 
 
 def connect_kube_executor(

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import executors
-from harness.addons.lab.server.app import NAME, ApiServer
+from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -83,7 +83,12 @@ class CommandLauncher:
         self._folder = folder
         self._count = 0
         server.write_kubeconfig(config := folder / "config")
-        variables = {"CONTEXT": NAME, "ALLOW_CLUSTER": server.identity(), "KUBECONFIG": str(config), "BACKEND": "kube"}
+        variables = {
+            "CONTEXT": KUBECONFIG_NAME,
+            "ALLOW_CLUSTER": server.cluster_uid(),
+            "KUBECONFIG": str(config),
+            "BACKEND": "kube",
+        }
         self._env = {f"OVNSWAP_{key}": value for key, value in variables.items()}
 
     def begin(self, *arguments: str) -> Run:

@@ -22,13 +22,13 @@ from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec, po
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.rehearsal.durations import UNKNOWN
+from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.runner import Progress
 from tests.support.api_server import kubeconfig
 from tests.support.cli import ovnswap
 from tests.support.operations.backend_adapter import LabApi, LabJob, use_lab_clock
 
-LEASE = "Lease", "kube-system", lease.NAME
+LEASE = "Lease", "kube-system", lease.LEASE_NAME
 
 
 class GlobalRows:
@@ -76,7 +76,7 @@ class Operators:
         use_lab_clock(lab, monkeypatch)
         monkeypatch.setattr(executor, "ApiServerClient", self._connect)
         # Estimating durations simulates the plan, which would double the time of each test.
-        monkeypatch.setattr(change_output, "estimate_durations", lambda *_: UNKNOWN)
+        monkeypatch.setattr(change_output, "estimate_durations", lambda *_: UNKNOWN_DURATIONS)
         monkeypatch.setattr(pod_log, "read_previous", lambda _api, place, lines: lab.previous_log(place.pod, lines))
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "ExecJob", self._job)

@@ -27,7 +27,7 @@ from harness.executors.sim import client as sim_client
 from harness.executors.sim import database_files
 from harness.executors.sim import northd as sim_northd
 from harness.procedures.steps.kubectl_ko import find_leader_pod
-from harness.rehearsal.durations import UNKNOWN
+from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import START_TIME, LabApi, LabJob
 from tests.support.truth.lab import Lab
@@ -62,7 +62,7 @@ class Lock:
         return self._environment.runs
 
     def save_record(self, record: Any) -> None:
-        self.save_runs(run_record.put(self.runs, record))
+        self.save_runs(run_record.upsert_record(self.runs, record))
 
     def save_runs(self, runs: tuple[Any, ...]) -> None:
         self._environment.runs = runs
@@ -168,7 +168,7 @@ class CliEnvironment:
             ("connect", self._connect, kube),
             ("read_holder_and_runs", lambda *_: (None, self.runs), lease),
             ("read", lambda *_: None, lease),
-            ("estimate_durations", lambda *_: UNKNOWN, change_output, plan_command),
+            ("estimate_durations", lambda *_: UNKNOWN_DURATIONS, change_output, plan_command),
             ("fsync", lambda _file: None, os),
         ):
             for module in modules:

@@ -81,7 +81,12 @@ def watch_idle_rollout(lab: Lab) -> list[float]:
         view = lab.view()
         central, pods = view.workload(CENTRAL), [pod for pod in view.pods_of(CENTRAL) if pod.active]
         young = [pod for pod in pods if pod.ready and 5 < view.at - pod.ready_since < rollout_order.BRAKE - 5]
-        if young and not central.paused and rollout_order.outdated(view, central) and all(pod.ready for pod in pods):
+        if (
+            young
+            and not central.paused
+            and rollout_order.outdated_pods(view, central)
+            and all(pod.ready for pod in pods)
+        ):
             times.append(lab.now())
 
     lab.watches.append(check)
@@ -198,13 +203,13 @@ class PlanOperator:
         return step.pending(self._lab.view())
 
     def _run_line(self, step: Step, line: CommandLine) -> None:
-        if line.by_hand.startswith("on "):
-            node = line.by_hand.removeprefix("on ").partition(",")[0].partition(" ")[0]
-            if "only if" in line.by_hand:
-                raise Unknown(line.by_hand)
+        if line.manual_reason.startswith("on "):
+            node = line.manual_reason.removeprefix("on ").partition(",")[0].partition(" ")[0]
+            if "only if" in line.manual_reason:
+                raise Unknown(line.manual_reason)
             run_on_node(self._lab, node, line.command)
             return
-        if line.by_hand.startswith("only if") and step.pending(self._lab.view()) is None:
+        if line.manual_reason.startswith("only if") and step.pending(self._lab.view()) is None:
             return
         if "<NAME>" in line.command:
             self._restart_pods_in_turn(line.command)
@@ -214,7 +219,7 @@ class PlanOperator:
             return
         command = line.command
         if re.search(r"<[A-Z][^<>]*>", command):
-            raise Unknown(f"{line.by_hand}: {line.command}")
+            raise Unknown(f"{line.manual_reason}: {line.command}")
         self._lab.sleep(1.0)  # Entering a command takes time.
         try:
             result = run_command(self._lab, command)

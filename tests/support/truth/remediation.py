@@ -11,7 +11,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from harness.cluster.faults import PROPERTIES, Fault, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures.remedies import diagnose
@@ -133,7 +133,9 @@ class RemediationOperator:
 
     def _end_faults(self, check: Check) -> bool:
         """End all persistent faults. Return False if there are none, or if this was already done."""
-        last = {(end, fault.nodes) for _, fault, _ in self.lab.fired() if (end := PROPERTIES[fault.kind].ended_by)}
+        last = {
+            (end, fault.nodes) for _, fault, _ in self.lab.fired() if (end := FAULT_PROPERTIES[fault.kind].ended_by)
+        }
         if not last or self._has_ended_faults:
             return False
         self._has_ended_faults = True

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.cluster import DATABASES, ClusterView, Database, Versions, health
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.faults import PROPERTIES, Fault, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
@@ -150,7 +150,7 @@ def _capture_during_outage(lab: Lab, draw: RandomChoices, capture: Callable[[Lab
     lab.inject(Fault(away, nodes))
     lab.sleep(draw.choice("away for", (8.0, 20.0, 90.0, 400.0)))
     outputs = capture(lab, draw)
-    ended_by = PROPERTIES[away].ended_by
+    ended_by = FAULT_PROPERTIES[away].ended_by
     assert ended_by is not None
     lab.inject(Fault(ended_by, nodes))
     lab.sleep(200.0)
@@ -181,7 +181,7 @@ def _after_random_fault(number: int, lab: Lab, draw: RandomChoices) -> Situation
     """Inject a random fault from the rehearsal catalog. It may still be active when this returns."""
     fault = draw.choice(
         "trouble",
-        [candidate for candidate in FAULTS.values() if candidate.hands is None and candidate.prepares is None],
+        [candidate for candidate in FAULTS.values() if candidate.hands is None and candidate.setup_fault is None],
     )
     member_names = members(lab)
     nodes = draw.sample("victims", member_names, 2 if fault.name == "bridge" else 1)

@@ -43,7 +43,7 @@ def test_rehearse_reports_incomplete_coverage_if_budget_runs_out(
     assert second.startswith("missing: ")
     assert ("--at-least first-round" in result.stderr) == (code == 0)
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
-    assert saved_receipt.tried == receipt.LESS
+    assert saved_receipt.coverage_level == receipt.LESS
 
 
 @pytest.mark.parametrize(("options", "code"), AT_LEAST)
@@ -71,7 +71,12 @@ def test_saved_rehearsal_result_must_reach_coverage_required_by_at_least_option(
 ) -> None:
     plan, path = tmp_path / "plan.json", tmp_path / "receipt.json"
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
-    fields = {"kind": receipt.KIND, "format": receipt.FORMAT, "verdict": "passed", "faults": list(FAULTS)}
+    fields = {
+        "kind": receipt.RECEIPT_KIND,
+        "format": receipt.FORMAT_VERSION,
+        "verdict": "passed",
+        "faults": list(FAULTS),
+    }
     fields |= {"planDigest": json.loads(plan.read_text())["digest"], "partial": partial, "runs": tried}
     path.write_text(json.dumps({**fields, "coverage": {"cellsTried": tried, "cells": 800}}))
     options = ("--at-least", least) if least else ()
@@ -91,7 +96,12 @@ def test_rehearsal_of_only_some_fault_types_warns_or_fails_if_coverage_is_requir
 ) -> None:
     plan, path = tmp_path / "plan.json", tmp_path / "receipt.json"
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
-    fields = {"kind": receipt.KIND, "format": receipt.FORMAT, "verdict": "passed", "faults": ["lost-answer"]}
+    fields = {
+        "kind": receipt.RECEIPT_KIND,
+        "format": receipt.FORMAT_VERSION,
+        "verdict": "passed",
+        "faults": ["lost-answer"],
+    }
     path.write_text(json.dumps({**fields, "planDigest": json.loads(plan.read_text())["digest"], "partial": None}))
     options = ("--at-least", least) if least else ()
     result = ovnswap("rehearse", str(plan), "--check", str(path), *options)
@@ -125,10 +135,14 @@ def test_rehearse_still_passes_if_interrupted_after_first_round_of_faults(
     assert first.startswith("verdict: interrupted: ")
     assert mentions(first, "first round")
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
-    assert (saved_receipt.verdict, saved_receipt.tried, saved_receipt.shortfall(receipt.FIRST_ROUND)) == (
+    assert (
+        saved_receipt.verdict,
+        saved_receipt.coverage_level,
+        saved_receipt.insufficiency_reason(receipt.FIRST_ROUND),
+    ) == (
         "passed",
         receipt.FIRST_ROUND,
         "",
     )
-    assert saved_receipt.partial in saved_receipt.shortfall()
+    assert saved_receipt.incomplete_reason in saved_receipt.insufficiency_reason()
     assert "first round" in receipt.summarize(saved_receipt)

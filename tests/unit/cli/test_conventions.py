@@ -61,7 +61,7 @@ def test_completion_offers_node_names(
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
     monkeypatch.setenv("COMP_WORDS", f"ovnswap {line.replace('FILE', file.name)}")
     monkeypatch.setenv("COMP_CWORD", str(at))
-    output = BashComplete(cli, {}, "ovnswap", completion.VARIABLE).complete()
+    output = BashComplete(cli, {}, "ovnswap", completion.COMPLETION_VARIABLE).complete()
     assert output.split() == [f"plain,kube-ovn-control-plane{name}" for name in names]
 
 

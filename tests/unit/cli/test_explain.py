@@ -24,7 +24,7 @@ def test_explain_lists_all_entries_and_shows_one_by_id() -> None:
     shown = ovnswap("explain", "Second-Cluster")
     entry = next(entry for entry in ENTRIES if entry.id == "second-cluster")
     assert shown.stdout.startswith(f"second-cluster: {entry.title}\n")
-    assert mentions(shown.stdout, *entry.mend.replace("`", "").split()[:3])
+    assert mentions(shown.stdout, *entry.remediation.replace("`", "").split()[:3])
     report = json.loads(ovnswap("explain", "GHOST", "-o", "json").stdout)
     assert [item["id"] for item in report["items"]] == ["GHOST"]
 
@@ -50,7 +50,7 @@ def test_explain_knows_terms_that_reports_print(name: str) -> None:
 
 @pytest.mark.parametrize("entry", ENTRIES, ids=lambda entry: entry.id)
 def test_each_entry_is_complete_and_cites_public_sources(entry) -> None:
-    for text in (entry.title, entry.cause, entry.look, entry.mend):
+    for text in (entry.title, entry.cause, entry.diagnosis, entry.remediation):
         assert text == " ".join(text.split())
         assert text
     assert entry.sources
@@ -59,7 +59,7 @@ def test_each_entry_is_complete_and_cites_public_sources(entry) -> None:
 
 
 def test_entries_follow_order_of_condition_catalogue() -> None:
-    assert [(entry.id, entry.forbids) for entry in CATALOGUE] == [
-        (entry.id, entry.forbids) for entry in ENTRIES[: len(CATALOGUE)]
+    assert [(entry.id, entry.blocks_plans) for entry in CATALOGUE] == [
+        (entry.id, entry.blocks_plans) for entry in ENTRIES[: len(CATALOGUE)]
     ]
     assert ENTRIES[len(CATALOGUE)].id == "Q-STRICT"

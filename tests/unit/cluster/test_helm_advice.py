@@ -12,7 +12,7 @@ from tests.support.views import healthy
 
 def test_set_options_have_helm_syntax_and_survive_line_wrapping() -> None:
     central = healthy(3, 1).put_workload(CENTRAL, managed_by=gitops.HELM).view().workload(CENTRAL)
-    lines = wrap_text(gitops.advice(central, "10.0.0.1,10.0.0.2,fd00::3"), width=30)
+    lines = wrap_text(gitops.revert_prevention_advice(central, "10.0.0.1,10.0.0.2,fd00::3"), width=30)
     options = [shlex.split(option) for line in lines for option in re.findall(r"--set\S*", line)]
     assert options == [
         [r"--set=MASTER_NODES=10.0.0.1\,10.0.0.2\,fd00::3"],

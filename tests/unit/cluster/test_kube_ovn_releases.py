@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fake_kube.profile import kube_ovn_profile
-from harness.cluster.kube_ovn_releases import allows_blanks, ovs_release, plugin_waits
+from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips, ovs_release, plugin_waits
 
 RELEASES = ("v1.10.6", "v1.11.17", "v1.12.28", "v1.13.15", "v1.14.41", "v1.15.17", "v1.15.18", "v1.16.2", "v1.16.3")
 
@@ -21,13 +21,13 @@ def test_ovs_release_returns_bundled_version(release: str, ovs: str) -> None:
 @pytest.mark.parametrize("release", ["", "latest", "v2.0.0"])
 def test_unknown_release_has_no_ovs_version_and_disallows_spaces_in_node_ips(release: str) -> None:
     assert ovs_release(release) == ""
-    assert not allows_blanks(release)
+    assert not allows_spaces_in_node_ips(release)
 
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_releases_that_allow_spaces_in_node_ips_match_simulated_start_script(release: str) -> None:
     profile = kube_ovn_profile(release)
-    assert allows_blanks(release) == (profile.gate_strips_spaces or not profile.gate_exact)
+    assert allows_spaces_in_node_ips(release) == (profile.gate_strips_spaces or not profile.gate_exact)
 
 
 def test_kubectl_ko_waits_for_leader_since_release_1_16() -> None:

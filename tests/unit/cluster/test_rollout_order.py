@@ -49,14 +49,14 @@ def test_terminating_failed_and_updated_pods_are_not_deleted() -> None:
     cluster = healthy(3).rollout_halfway(("172.18.0.3", "172.18.0.4"), (C,))
     cluster.put_pod(cluster.pod_on(B).name, terminating=True)
     view, workload = change_node_ips(cluster)
-    assert [pod.node for pod in rollout_order.outdated(view, workload)] == [A]
+    assert [pod.node for pod in rollout_order.outdated_pods(view, workload)] == [A]
     cluster.put_pod(cluster.pod_on(A).name, phase="Failed", ready=False)
     assert next_deleted_node(cluster) is None
 
 
 def test_change_during_pause_makes_pods_outdated_despite_same_template_hash() -> None:
     view, workload = change_node_ips(healthy(3).put_workload("ovn-central", paused=True))
-    assert len(rollout_order.outdated(view, workload)) == 3
+    assert len(rollout_order.outdated_pods(view, workload)) == 3
 
 
 def test_deletion_cost_applies_from_kubernetes_1_22() -> None:
@@ -75,8 +75,8 @@ def test_deletion_cost_does_not_protect_unready_pod() -> None:
 
 def test_non_numeric_deletion_cost_counts_as_zero() -> None:
     pod = Pod("p", "ovn-central", A, None, "Running", True, annotations={rollout_order.DELETION_COST: "much"})
-    assert rollout_order.cost(pod) == 0
-    assert rollout_order.cost(replace(pod, annotations={rollout_order.DELETION_COST: "-5"})) == -5
+    assert rollout_order.deletion_cost(pod) == 0
+    assert rollout_order.deletion_cost(replace(pod, annotations={rollout_order.DELETION_COST: "-5"})) == -5
 
 
 def test_longest_ready_pod_is_deleted_last_on_1_20() -> None:

@@ -12,7 +12,17 @@ from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, Note
 from fake_raft.file_data import Json
 from fake_raft.messages import Entry
 from harness.cluster import Database
-from harness.cluster.raft_events import Appended, Committed, Contents, Fact, Led, Left, Opened, Rewritten, Term
+from harness.cluster.raft_events import (
+    EntriesCommitted,
+    EntryAppended,
+    FileContents,
+    FileOpened,
+    FileRewritten,
+    LeaderRecorded,
+    LeftCluster,
+    RaftEventData,
+    TermRecorded,
+)
 from harness.executors.ovsdb.raft_events import DatabaseFileReader
 
 CID = "c1c1c1c1-0000-4000-8000-000000000000"
@@ -51,11 +61,13 @@ def reader(path: Path) -> Iterator[DatabaseFileReader]:
     file_reader.close()
 
 
-def facts(reader: DatabaseFileReader) -> list[Fact]:
+def facts(reader: DatabaseFileReader) -> list[RaftEventData]:
     return [event.fact for event in reader.read_events(7.0)]
 
 
-FIRST = Contents(CID, 1, 0, {A: SERVERS[A]}, (Appended(2, 1, f"servers {A},{B}", SERVERS),), 1, A, 1, ((1, A),))
+FIRST = FileContents(
+    CID, 1, 0, {A: SERVERS[A]}, (EntryAppended(2, 1, f"servers {A},{B}", SERVERS),), 1, A, 1, ((1, A),)
+)
 
 
 def test_first_read_returns_whole_file_as_opened_event(path: Path, reader: DatabaseFileReader) -> None:
@@ -63,7 +75,7 @@ def test_first_read_returns_whole_file_as_opened_event(path: Path, reader: Datab
     path.write_bytes(serialize(disk(TermRecord(1, A), LeaderRecord(1, A), ENTRY)))
     (event,) = reader.read_events(7.0)
     assert (event.at, event.source) == (7.0, (Database.NB, "one", A))
-    assert event.fact == Opened(SERVERS[A], False, (), FIRST)
+    assert event.fact == FileOpened(SERVERS[A], False, (), FIRST)
     assert facts(reader) == []
 
 
@@ -74,9 +86,14 @@ def test_reader_returns_record_only_when_it_is_complete(path: Path, reader: Data
     more = (CommitRecord(2), TermRecord(2, None), LeaderRecord(2, B), EntryRecord(3, Entry(2, timer=500)))
     grown = serialize(disk(*before.records, *more, NoteRecord("left")))
     path.write_bytes(grown[:-9])
-    assert facts(reader) == [Committed(2), Term(2, None), Led(2, B), Appended(3, 2, "timer 500")]
+    assert facts(reader) == [
+        EntriesCommitted(2),
+        TermRecorded(2, None),
+        LeaderRecorded(2, B),
+        EntryAppended(3, 2, "timer 500"),
+    ]
     path.write_bytes(grown)
-    assert facts(reader) == [Left()]
+    assert facts(reader) == [LeftCluster()]
 
 
 def test_reader_finishes_old_file_before_reporting_snapshot(path: Path, reader: DatabaseFileReader) -> None:
@@ -90,8 +107,8 @@ def test_reader_finishes_old_file_before_reporting_snapshot(path: Path, reader: 
         grown = serialize(disk(*before.records, CommitRecord(2)))
         still_open.write(grown[len(serialize(before)) :])
     last, replaced = facts(reader)
-    assert last == Committed(2), "the last record of the old file was skipped"
-    assert isinstance(replaced, Rewritten)
+    assert last == EntriesCommitted(2), "the last record of the old file was skipped"
+    assert isinstance(replaced, FileRewritten)
     assert (replaced.contents.base, replaced.contents.base_term, replaced.contents.commit) == (2, 1, 2)
 
 
@@ -102,12 +119,12 @@ def test_reader_follows_deleted_file_and_treats_new_file_as_new_server(path: Pat
     with path.open("ab") as still_open:
         path.unlink()
         still_open.write(serialize(disk(*before.records, CommitRecord(2)))[len(serialize(before)) :])
-    assert facts(reader) == [Committed(2)]
+    assert facts(reader) == [EntriesCommitted(2)]
     joining = Disk.join_cluster("OVN_Northbound", SERVERS[B], (SERVERS[A],), B, CID)
     path.write_bytes(serialize(joining))
     (event,) = reader.read_events(8.0)
     assert event.source.sid == B
-    assert isinstance(event.fact, Opened)
+    assert isinstance(event.fact, FileOpened)
     assert (event.fact.joining, event.fact.remotes) == (True, (SERVERS[A],))
 
 

@@ -201,7 +201,7 @@ def test_stale_disk_kills_servers_only_in_ovn_central_pod(machine: Machine) -> N
     in_pod = []
     injector = faults.KindFaults("/db", str, lambda node, script: in_pod.append(script) is None)
     assert injector.inject(Fault(FaultKind.STALE_DISK, ("node",)))
-    assert in_pod[0] == faults.KILL_SERVERS
+    assert in_pod[0] == faults.KILL_SERVERS_SCRIPT
     assert not machine.calls("docker", "kill")
 
 

@@ -25,7 +25,7 @@ Edit = Callable[[dict[str, Any]], None]
 def describe_edited(edit: Edit = lambda _item: None, nodes: list[dict[str, Any]] = NODES) -> discovery.Installation:
     item = copy.deepcopy(deployment())
     edit(item)
-    return discovery.describe(item, nodes, UID)
+    return discovery.parse_installation(item, nodes, UID)
 
 
 def _template(item: dict[str, Any]) -> dict[str, Any]:
@@ -130,13 +130,13 @@ def test_discovery_reads_kube_ovn_release_from_image_tag(image: str, release: st
 def test_dual_stack_node_uses_address_family_of_node_ips() -> None:
     item = node(1)
     item["status"]["addresses"].append({"type": "InternalIP", "address": "fd00:0:0:0::1"})
-    assert kube_objects.node(item, ("fd00::1", "fd00::2")).address == "fd00::1"
-    assert kube_objects.node(item, ("10.0.0.1",)).address == "10.0.0.1"
-    assert kube_objects.node(item, ("fd00::9",)).address == "fd00:0:0:0::1"
+    assert kube_objects.parse_node(item, ("fd00::1", "fd00::2")).address == "fd00::1"
+    assert kube_objects.parse_node(item, ("10.0.0.1",)).address == "10.0.0.1"
+    assert kube_objects.parse_node(item, ("fd00::9",)).address == "fd00:0:0:0::1"
 
 
 def test_pod_parser_reads_environment_and_ready_time() -> None:
-    result = kube_objects.pod(pod(2), "ovn-central", kube_objects.parse_timestamp("2026-11-24T00:00:00Z") or 0.0)
+    result = kube_objects.parse_pod(pod(2), "ovn-central", kube_objects.parse_timestamp("2026-11-24T00:00:00Z") or 0.0)
     assert (result.node, result.ready, result.ready_since, result.template) == ("n2", True, 2.0, "abc")
     assert result.env == {"ENABLE_SSL": "false", "NODE_IPS": "10.0.0.1,10.0.0.2,10.0.0.3"}
 
@@ -154,7 +154,7 @@ def test_workload_parser_converts_rollout_limits_to_pod_counts(
     rolling: dict[str, Any], replicas: int, expected: tuple[int, int]
 ) -> None:
     strategy = {"type": "RollingUpdate", "rollingUpdate": rolling}
-    result = kube_objects.workload("Deployment", deployment(strategy=strategy, replicas=replicas), "ovn-central")
+    result = kube_objects.parse_workload("Deployment", deployment(strategy=strategy, replicas=replicas), "ovn-central")
     assert (result.max_surge, result.max_unavailable) == expected
 
 
@@ -180,7 +180,7 @@ def test_rollout_status_matches_kubectl_messages() -> None:
 def test_shipped_rbac_roles_grant_exactly_required_permissions() -> None:
     yaml = pytest.importorskip("yaml", reason="PyYAML is missing: pip install 'ovnswap[kube]'")
     text = (ROOT / "ci" / "rbac.yaml").read_text(encoding="utf-8")
-    granted: dict[str, set[permissions.Permission]] = {name: set() for name in permissions.ROLES}
+    granted: dict[str, set[permissions.Permission]] = {name: set() for name in permissions.PERMISSIONS_BY_ROLE}
     for item in yaml.safe_load_all(text):
         if item["kind"] not in ("Role", "ClusterRole"):
             continue
@@ -192,7 +192,7 @@ def test_shipped_rbac_roles_grant_exactly_required_permissions() -> None:
                         verb, resource, rule["apiGroups"][0], name, item["kind"] == "ClusterRole"
                     )
                     granted[item["metadata"]["name"].removeprefix("ovnswap-")].add(need)
-    assert granted == {name: set(needs) for name, needs in permissions.ROLES.items()}
+    assert granted == {name: set(needs) for name, needs in permissions.PERMISSIONS_BY_ROLE.items()}
 
 
 @pytest.mark.parametrize("version", ["31.0.0", "36.0.2"])

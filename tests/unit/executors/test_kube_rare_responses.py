@@ -34,7 +34,7 @@ THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 
 
 def test_changes_fail_after_lease_is_deleted(lab, real) -> None:
-    lab.kube.store.delete("Lease", "kube-system", lease.NAME)
+    lab.kube.store.delete("Lease", "kube-system", lease.LEASE_NAME)
     lab.sleep(lease.RENEW_INTERVAL)
     with pytest.raises(StepFailed, match=r"\bdeleted\b.*ovnswap lock show"):
         real.scale(CENTRAL, 2)
@@ -229,7 +229,7 @@ def test_only_file_saved_by_recovery_is_read_if_server_has_leader(real, monkeypa
 def test_acquire_increments_lease_transitions(lab, real) -> None:
     real.close()
     real.acquire("run-2")
-    assert lab.kube.store.get("Lease", "kube-system", lease.NAME)["spec"]["leaseTransitions"] == 2
+    assert lab.kube.store.get("Lease", "kube-system", lease.LEASE_NAME)["spec"]["leaseTransitions"] == 2
 
 
 def test_helper_pod_runs_as_root_and_reports_start_failure(real) -> None:
@@ -286,6 +286,6 @@ def test_lock_writes_current_step_only_to_own_run_record(lab, real) -> None:
     earlier = RunRecord("earlier", "add", SPARE, state="done", step="31/31 last")
     real.lock.step = "2/25 back up"
     real.lock.save_runs((earlier, RunRecord(real.lock.run_id, "remove", THIRD)))
-    notes = lab.kube.store.get("Lease", "kube-system", lease.NAME)["metadata"]["annotations"]
-    steps = {item.run_id: item.step for item in run_record.load(notes[lease._RUNS])}
+    notes = lab.kube.store.get("Lease", "kube-system", lease.LEASE_NAME)["metadata"]["annotations"]
+    steps = {item.run_id: item.step for item in run_record.load(notes[lease._RUNS_ANNOTATION])}
     assert steps == {"earlier": "31/31 last", real.lock.run_id: "2/25 back up"}

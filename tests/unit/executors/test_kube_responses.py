@@ -35,7 +35,7 @@ from tests.support.operations.backend_adapter import LabJob, lab, real  # noqa: 
 from tests.support.views import A, B, C, D
 
 NB, SB = DATABASES
-LEASE = "Lease", "kube-system", lease.NAME
+LEASE = "Lease", "kube-system", lease.LEASE_NAME
 CONTAINER = ContainerRef("ns", "pod", "box")
 TIMEOUT = ExecResult(ExecOutcome.TIMEOUT, None, b"", b"", "no answer")
 NOT_STARTED = ExecResult(ExecOutcome.NOT_STARTED, None, b"", b"", "not running")
@@ -187,7 +187,7 @@ def test_discovery_refuses_to_choose_between_two_installations():
 
 def test_missing_permissions_are_formatted_as_kubectl_arguments():
     api = SimpleNamespace(read=lambda *_: {})
-    needs = [item for item in permissions.OBSERVE if item.verb == "get"][:5]
+    needs = [item for item in permissions.OBSERVE_PERMISSIONS if item.verb == "get"][:5]
     assert [item.describe("ns") for item in permissions.find_missing(api, "ns", needs)] == [
         *("get nodes", "get namespaces/kube-system", "get pods -n ns"),
         *("get pods/exec -n ns", "get deployments.apps -n ns"),
@@ -543,7 +543,7 @@ def test_files_are_listed_in_running_pod_that_mounts_whole_directory(commands):
     others = [bare, pod("1", B), pod("2", path="/etc"), pod("3", subPath="x"), pod("4", runs=False)]
     directories = node_directory.NodeDirectories(None, SimpleNamespace(directory="/ovn"), None, may_create=False)
     commands.answers = [printed("b\na\n"), exited(1)]
-    assert [directories.names(A, [*others, pod("pod")]) for _ in "12"] == [("a", "b"), None]
+    assert [directories.list_files(A, [*others, pod("pod")]) for _ in "12"] == [("a", "b"), None]
     assert (commands.sent[0][0], commands.sent[0][1][-1]) == (CONTAINER, "/in")
 
 
@@ -556,7 +556,12 @@ def test_parse_holder_uses_defaults_for_lease_written_by_other_program(api):
     assert lease._parse_holder({"metadata": {}}, api) is None
     holder = lease._parse_holder({"metadata": {}, "spec": {"holderIdentity": "x"}}, api)
     assert holder == lease.LeaseHolder("x", "x", "an unknown host", 0, "", "1970-01-01T00:00:00Z", 0.0, lease.TTL)
-    assert [replace(holder, age=age).is_valid for age in (-60, -59, 59, 60)] == [False, True, True, False]
+    assert [replace(holder, seconds_since_renewal=age).is_valid for age in (-60, -59, 59, 60)] == [
+        False,
+        True,
+        True,
+        False,
+    ]
     assert [replace(holder, host=socket.gethostname(), pid=pid).is_active for pid in (0, 1)] == [True, True]
     odd = {
         "metadata": {"annotations": {"ovnswap/pid": "?"}},
@@ -579,8 +584,8 @@ def test_acquire_retries_conflicts_and_transient_errors_but_not_forbidden(lab, r
 
 def test_lease_shows_current_step_immediately_and_describes_holder(real):
     real.lock.step = "3 of 9"
-    holder = replace(lease.read(real.api, "kube-system"), who="wang", host="here", pid=7, since="noon")
-    renewed, expired = (replace(holder, age=age).describe() for age in (-3, 70))
+    holder = replace(lease.read(real.api, "kube-system"), user="wang", host="here", pid=7, acquired_at="noon")
+    renewed, expired = (replace(holder, seconds_since_renewal=age).describe() for age in (-3, 70))
     assert mentions(renewed, "wang", "here", "this-run", "noon", "3 of 9")
     assert (numbers_in(renewed), numbers_in(expired)) == ([7, 3, 9, 0], [7, 3, 9, 70])
     assert ("expired" in renewed, "expired" in expired) == (False, True)

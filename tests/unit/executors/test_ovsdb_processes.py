@@ -231,7 +231,7 @@ def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_sweep_keeps_directory_of_active_run(base: Path) -> None:
     directory = run_directories.make_run_directory()
     assert directory.parent == base
-    assert run_directories.sweep() == ()
+    assert run_directories.remove_abandoned_directories() == ()
     assert directory.is_dir()
 
 
@@ -254,7 +254,7 @@ def test_sweep_removes_directory_and_processes_of_exited_run(base: Path) -> None
     (directory / "n1" / "etc").mkdir(parents=True)
     orphan = subprocess.Popen(["sleep", "1000"], env={**os.environ, "OVNSWAP_RUN": str(directory)})
     wait_for_run_process(directory)
-    assert run_directories.sweep() == (directory,)
+    assert run_directories.remove_abandoned_directories() == (directory,)
     assert not directory.exists()
     assert orphan.wait(5) == -9
 
@@ -265,19 +265,19 @@ def test_sandbox_lab_removes_directory_left_by_killed_script(base: Path) -> None
     with open_sandbox_lab(ClusterSpec(), None) as lab:
         assert not left.exists()
         assert lab.folder.parent == base
-        assert run_directories.sweep() == (), "the directory in use should be kept"
+        assert run_directories.remove_abandoned_directories() == (), "the directory in use should be kept"
     assert list(base.iterdir()) == []
 
 
 def test_sweep_skips_kept_foreign_and_symlinked_directories(base: Path) -> None:
     kept = base / exited_run_name()
     kept.mkdir()
-    run_directories.keep(kept)
+    run_directories.mark_as_kept(kept)
     other_namespace = base / kept.name.replace(str(linux.pid_namespace()), "1")
     other_namespace.mkdir()
     (base / "ovnswap-notes").mkdir()
     (base / f"{kept.name}d").symlink_to(kept)
-    assert run_directories.sweep() == ()
+    assert run_directories.remove_abandoned_directories() == ()
     assert len(list(base.iterdir())) == 4
 
 
@@ -286,4 +286,4 @@ def test_sweep_removes_directory_if_owner_pid_was_reused(base: Path) -> None:
     assert ticks is not None
     directory = base / f"ovnswap-{linux.pid_namespace()}-{os.getpid()}-{ticks - 1}-abc"
     directory.mkdir()
-    assert run_directories.sweep() == (directory,)
+    assert run_directories.remove_abandoned_directories() == (directory,)

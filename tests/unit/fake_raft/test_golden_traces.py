@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from fake_raft.network import MS
-from fake_raft.state import NEVER
+from fake_raft.network import US_PER_MS
+from fake_raft.state import NO_DEADLINE_MS
 from tests.support.fake_raft.golden_traces import GOLDEN, SEEDS, Run
 
 
@@ -22,7 +22,12 @@ class WakeUpCheckingRun(Run):
                 calls = [
                     at for at, _, fn, argument in clock._heap if fn == process._on_wake and argument == process._wake
                 ]
-                assert due == NEVER or min(calls) <= max(due * MS, clock.now), (when, process.name, due, calls)
+                assert due == NO_DEADLINE_MS or min(calls) <= max(due * US_PER_MS, clock.now), (
+                    when,
+                    process.name,
+                    due,
+                    calls,
+                )
 
 
 @pytest.mark.parametrize("seed", SEEDS[::3])

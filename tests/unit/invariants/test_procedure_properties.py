@@ -9,12 +9,12 @@ import pytest
 
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
-from harness.cluster.raft_events import Appended, Contents, EventSource, Opened, RaftEvent, Stopped
+from harness.cluster.raft_events import EntryAppended, EventSource, FileContents, FileOpened, ProcessExited, RaftEvent
 from harness.invariants import (
     CATALOGUE,
-    LIVENESS,
-    META,
-    PROCEDURE,
+    LIVENESS_PROPERTIES,
+    PROCEDURE_PROPERTIES,
+    VALIDITY_PROPERTIES,
     Ending,
     EndState,
     Grade,
@@ -159,7 +159,7 @@ def kick_leader_with_only_copy() -> list[str]:
 
 
 def join_through(remotes: tuple[str, ...], world: RunContext | None = None) -> list[str]:
-    empty = Contents(None, 0, 0, {}, (), 0, None, 0)
+    empty = FileContents(None, 0, 0, {}, (), 0, None, 0)
     return Files(world).open(D, empty, joining=True, remotes=remotes).words
 
 
@@ -167,10 +167,10 @@ def rejoin_next_to_stale_member(world: RunContext | None = None) -> list[str]:
     """Rejoin the third server with a new ID while its old ID is still configured at the same address."""
     files = Files(world)
     other = "eeee0000-0000-4000-8000-000000000000"
-    empty = Contents(None, 0, 0, {}, (), 0, None, 0)
+    empty = FileContents(None, 0, 0, {}, (), 0, None, 0)
     source = EventSource(Database.NB, "three", other)
     files.monitor.record_raft_events(
-        [RaftEvent(9.0, source, Opened(address(C), True, (address(A), address(B)), empty))]
+        [RaftEvent(9.0, source, FileOpened(address(C), True, (address(A), address(B)), empty))]
     )
     return files.words
 
@@ -208,7 +208,7 @@ def fail_check_cluster() -> list[str]:
 
 
 def write_log_with_gap() -> list[str]:
-    return Files().write(A, Appended(9, 1, "x")).words
+    return Files().write(A, EntryAppended(9, 1, "x")).words
 
 
 def delete_last_copy() -> list[str]:
@@ -339,7 +339,7 @@ def test_invariant_detects_violation_in_run(
 
 
 def test_every_procedure_liveness_and_meta_invariant_has_test_case() -> None:
-    expected = {prop.id for prop in (*PROCEDURE, *LIVENESS, *META)}
+    expected = {prop.id for prop in (*PROCEDURE_PROPERTIES, *LIVENESS_PROPERTIES, *VALIDITY_PROPERTIES)}
     assert expected <= {case[0] for case in CASES}
 
 
@@ -388,13 +388,13 @@ def test_wiped_server_may_rejoin_next_to_its_stale_member() -> None:
 def test_server_of_abandoned_cluster_may_join_new_cluster_from_same_address(runs: bool) -> None:
     """The first node loses its disk and bootstraps a new cluster, which the third node then joins."""
     bootstrapper, joiner = ("eeee0000-0000-4000-8000-00000000000" + digit for digit in "12")
-    files = Files().write(A, Stopped((), 1, None))
+    files = Files().write(A, ProcessExited((), 1, None))
     alone = contents(cid="c2c2c2c2-0000-4000-8000-000000000000", members={bootstrapper: address(A)})
-    empty = Contents(None, 0, 0, {}, (), 0, None, 0)
+    empty = FileContents(None, 0, 0, {}, (), 0, None, 0)
     opened = [
-        RaftEvent(9.0, EventSource(Database.NB, "one", bootstrapper), Opened(address(A), False, (), alone)),
-        *([] if runs else [RaftEvent(9.2, EventSource(Database.NB, "one", bootstrapper), Stopped((), 1, None))]),
-        RaftEvent(9.5, EventSource(Database.NB, "three", joiner), Opened(address(C), True, (address(A),), empty)),
+        RaftEvent(9.0, EventSource(Database.NB, "one", bootstrapper), FileOpened(address(A), False, (), alone)),
+        *([] if runs else [RaftEvent(9.2, EventSource(Database.NB, "one", bootstrapper), ProcessExited((), 1, None))]),
+        RaftEvent(9.5, EventSource(Database.NB, "three", joiner), FileOpened(address(C), True, (address(A),), empty)),
     ]
     files.monitor.record_raft_events(opened)
     assert "P6" not in files.broken

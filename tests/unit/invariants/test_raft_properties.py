@@ -13,16 +13,16 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History, Regression, Write
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.raft_events import (
-    Appended,
-    Committed,
-    Contents,
+    EntriesCommitted,
+    EntryAppended,
     EventSource,
-    Led,
-    Opened,
+    FileContents,
+    FileOpened,
+    FileRewritten,
+    LeaderRecorded,
+    ProcessExited,
     RaftEvent,
-    Rewritten,
-    Stopped,
-    Term,
+    TermRecorded,
 )
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import RAFT, EndState, Monitor, RunContext, violations
@@ -39,22 +39,24 @@ OTHER_CID = "d2d2d2d2-0000-4000-8000-000000000000"
 def build_healthy_history(*, ordered: bool = True) -> Files:
     """Return a healthy history with writes, an election, a join, a removal, a snapshot and a restart."""
     files = Files(ordered=ordered).commit(A, 3, 1, B, C, data="x").elect(B, 2, C).commit(B, 4, 2, C)
-    files.write(A, Term(2, None), Led(2, B), Appended(4, 2), Committed(4))
-    files.open(D, Contents(None, 0, 0, {}, (), 0, None, 0), joining=True, remotes=(address(B),))
-    files.write(D, Term(2, None), Rewritten(contents(Appended(4, 2), base=3, base_term=1, term=2, commit=4)))
+    files.write(A, TermRecorded(2, None), LeaderRecorded(2, B), EntryAppended(4, 2), EntriesCommitted(4))
+    files.open(D, FileContents(None, 0, 0, {}, (), 0, None, 0), joining=True, remotes=(address(B),))
+    files.write(
+        D, TermRecorded(2, None), FileRewritten(contents(EntryAppended(4, 2), base=3, base_term=1, term=2, commit=4))
+    )
     for sid in (B, A, C, D):
-        files.write(sid, Appended(5, 2, None, servers(A, B, C, D)))
+        files.write(sid, EntryAppended(5, 2, None, servers(A, B, C, D)))
     for sid in (B, A, C, D):
-        files.write(sid, Committed(5))
+        files.write(sid, EntriesCommitted(5))
     for sid in (B, C, D):
-        files.write(sid, Appended(6, 2, None, servers(B, C, D)))
+        files.write(sid, EntryAppended(6, 2, None, servers(B, C, D)))
     for sid in (B, C, D):
-        files.write(sid, Committed(6))
-    lost = (Appended(7, 2, "never synced"), Term(3, C))
-    files.write(C, *lost, Stopped(lost, 2, None))
-    file_contents = contents(*(Appended(i, 2) for i in (4, 5, 6)), base=3, base_term=1, term=2, commit=6)
+        files.write(sid, EntriesCommitted(6))
+    lost = (EntryAppended(7, 2, "never synced"), TermRecorded(3, C))
+    files.write(C, *lost, ProcessExited(lost, 2, None))
+    file_contents = contents(*(EntryAppended(i, 2) for i in (4, 5, 6)), base=3, base_term=1, term=2, commit=6)
     files.open(C, file_contents._replace(servers=servers(A, B, C)))
-    return files.write(C, Term(3, D), Appended(7, 3))
+    return files.write(C, TermRecorded(3, D), EntryAppended(7, 3))
 
 
 @pytest.mark.parametrize("ordered", [True, False])
@@ -63,38 +65,38 @@ def test_healthy_history_has_no_violations(ordered: bool) -> None:
 
 
 def two_leaders_in_one_term() -> Files:
-    return Files().elect(B, 2, C).write(A, Term(2, A), Led(2, A))
+    return Files().elect(B, 2, C).write(A, TermRecorded(2, A), LeaderRecorded(2, A))
 
 
 def two_votes_in_one_term() -> Files:
-    return Files().write(C, Term(2, B), Term(2, A))
+    return Files().write(C, TermRecorded(2, B), TermRecorded(2, A))
 
 
 def two_votes_across_restart() -> Files:
     """Vote twice in one term because the server ignores its durable vote after a restart."""
-    files = Files().write(C, Term(2, B), Stopped((), 2, B))
-    return files.open(C, contents(Appended(2, 1), commit=2, term=2)).write(C, Term(2, A))
+    files = Files().write(C, TermRecorded(2, B), ProcessExited((), 2, B))
+    return files.open(C, contents(EntryAppended(2, 1), commit=2, term=2)).write(C, TermRecorded(2, A))
 
 
 def conflicting_entries_in_same_term() -> Files:
-    return Files().write(B, Appended(3, 1, "x")).write(C, Appended(3, 1, "y"))
+    return Files().write(B, EntryAppended(3, 1, "x")).write(C, EntryAppended(3, 1, "y"))
 
 
 def same_entry_with_different_prefix() -> Files:
     return (
         Files()
-        .write(A, Term(2, A), Appended(3, 2))
-        .write(B, Term(2, A), Appended(3, 1), Appended(4, 2))
-        .write(A, Appended(4, 2))
+        .write(A, TermRecorded(2, A), EntryAppended(3, 2))
+        .write(B, TermRecorded(2, A), EntryAppended(3, 1), EntryAppended(4, 2))
+        .write(A, EntryAppended(4, 2))
     )
 
 
 def entry_with_decreasing_term() -> Files:
-    return Files().write(B, Term(2, A), Appended(3, 2), Appended(4, 1))
+    return Files().write(B, TermRecorded(2, A), EntryAppended(3, 2), EntryAppended(4, 1))
 
 
 def leader_truncates_own_log() -> Files:
-    return Files().write(A, Appended(3, 1, "x"), Appended(4, 1, "y"), Appended(3, 1, "z"))
+    return Files().write(A, EntryAppended(3, 1, "x"), EntryAppended(4, 1, "y"), EntryAppended(3, 1, "z"))
 
 
 def leader_lacks_committed_entry() -> Files:
@@ -102,78 +104,80 @@ def leader_lacks_committed_entry() -> Files:
 
 
 def old_leader_commits_after_election() -> Files:
-    return Files().elect(C, 2, B).write(A, Appended(3, 1)).write(B, Appended(3, 1)).write(A, Committed(3))
+    return (
+        Files().elect(C, 2, B).write(A, EntryAppended(3, 1)).write(B, EntryAppended(3, 1)).write(A, EntriesCommitted(3))
+    )
 
 
 def two_entries_committed_at_one_index() -> Files:
     files = Files().commit(A, 3, 1, B, data="x").elect(C, 2)
-    return files.write(C, Appended(3, 2, "y"), Committed(3))
+    return files.write(C, EntryAppended(3, 2, "y"), EntriesCommitted(3))
 
 
 def committed_entry_is_truncated() -> Files:
-    return Files().commit(A, 3, 1, B, C, data="x").write(B, Term(2, None), Appended(3, 2, "y"))
+    return Files().commit(A, 3, 1, B, C, data="x").write(B, TermRecorded(2, None), EntryAppended(3, 2, "y"))
 
 
 def snapshot_conflicts_with_committed_entry() -> Files:
     file_contents = contents(base=3, base_term=7, term=7, commit=3)
-    return Files().commit(A, 3, 1, B, data="x").write(C, Rewritten(file_contents))
+    return Files().commit(A, 3, 1, B, data="x").write(C, FileRewritten(file_contents))
 
 
 def commit_without_quorum() -> Files:
-    return Files().write(A, Appended(3, 1), Committed(3))
+    return Files().write(A, EntryAppended(3, 1), EntriesCommitted(3))
 
 
 def vote_for_outdated_candidate() -> Files:
-    return Files().commit(A, 3, 1, B, data="x").write(C, Term(2, C)).write(B, Term(2, C))
+    return Files().commit(A, 3, 1, B, data="x").write(C, TermRecorded(2, C)).write(B, TermRecorded(2, C))
 
 
 def term_decreases() -> Files:
-    return Files().write(C, Term(5, None), Term(4, None))
+    return Files().write(C, TermRecorded(5, None), TermRecorded(4, None))
 
 
 def commit_index_decreases() -> Files:
-    return Files().commit(A, 3, 1, B, data="x").write(B, Committed(2))
+    return Files().commit(A, 3, 1, B, data="x").write(B, EntriesCommitted(2))
 
 
 def term_decreases_after_restart() -> Files:
-    files = Files().write(C, Term(5, None), Stopped((), 5, None))
-    return files.open(C, contents(Appended(2, 1), commit=2, term=1))
+    files = Files().write(C, TermRecorded(5, None), ProcessExited((), 5, None))
+    return files.open(C, contents(EntryAppended(2, 1), commit=2, term=1))
 
 
 def commit_index_exceeds_log() -> Files:
-    return Files().write(C, Committed(9))
+    return Files().write(C, EntriesCommitted(9))
 
 
 def overlapping_membership_changes() -> Files:
-    files = Files().write(A, Appended(3, 1, None, servers(A, B, C, D)))
-    return files.write(A, Appended(4, 1, None, servers(A, B, C, D, E)), Appended(5, 1, "x"))
+    files = Files().write(A, EntryAppended(3, 1, None, servers(A, B, C, D)))
+    return files.write(A, EntryAppended(4, 1, None, servers(A, B, C, D, E)), EntryAppended(5, 1, "x"))
 
 
 def leaders_with_disjoint_quorums() -> Files:
     """Let two leaders each remove a different server of four, which OVSDB permits (docs/internals/facts.md)."""
     files = build_healthy_history()
-    files.write(B, Appended(7, 2, None, servers(B, C, D, E)))
+    files.write(B, EntryAppended(7, 2, None, servers(B, C, D, E)))
     for sid in (C, D):
-        files.write(sid, Appended(7, 2, None, servers(B, C, D, E)))
-    files.write(B, Committed(7), Appended(8, 2, None, servers(B, C, D)))
-    files.elect(C, 4, D).write(C, Appended(8, 4, None, servers(C, D, E))).write(
-        D, Appended(8, 4, None, servers(C, D, E))
+        files.write(sid, EntryAppended(7, 2, None, servers(B, C, D, E)))
+    files.write(B, EntriesCommitted(7), EntryAppended(8, 2, None, servers(B, C, D)))
+    files.elect(C, 4, D).write(C, EntryAppended(8, 4, None, servers(C, D, E))).write(
+        D, EntryAppended(8, 4, None, servers(C, D, E))
     )
-    files.write(C, Committed(8))
+    files.write(C, EntriesCommitted(8))
     return files.elect(B, 5)
 
 
 def entry_changes_two_servers() -> Files:
-    return Files().write(A, Appended(3, 1, None, servers(A)))
+    return Files().write(A, EntryAppended(3, 1, None, servers(A)))
 
 
 def removed_server_rejoins() -> Files:
     files = Files()
     for index, members in ((3, servers(A, B)), (4, servers(A, B, C))):
         for sid in (A, B):
-            files.write(sid, Appended(index, 1, None, members))
+            files.write(sid, EntryAppended(index, 1, None, members))
         for sid in (A, B):
-            files.write(sid, Committed(index))
+            files.write(sid, EntriesCommitted(index))
     return files
 
 
@@ -182,7 +186,7 @@ def second_cluster_is_bootstrapped() -> Files:
 
 
 def server_changes_cluster_id() -> Files:
-    files = Files().write(C, Stopped((), 1, None))
+    files = Files().write(C, ProcessExited((), 1, None))
     return files.open(C, contents(cid=OTHER_CID, members=servers(C)))
 
 
@@ -224,32 +228,32 @@ def test_invariant_detects_violation_in_raft_history(
 
 
 def test_leader_may_append_next_change_in_record_that_commits_previous_one() -> None:
-    files = Files().write(A, Appended(3, 1, None, servers(A, B, C, D)))
+    files = Files().write(A, EntryAppended(3, 1, None, servers(A, B, C, D)))
     for sid in (B, C):
-        files.write(sid, Appended(3, 1, None, servers(A, B, C, D)))
-    files.write(A, Appended(4, 1, None, servers(A, B, C)), Committed(3))
+        files.write(sid, EntryAppended(3, 1, None, servers(A, B, C, D)))
+    files.write(A, EntryAppended(4, 1, None, servers(A, B, C)), EntriesCommitted(3))
     assert files.words == []
 
 
 def test_bootstrap_is_allowed_after_all_servers_have_stopped() -> None:
     files = Files()
     for sid in (A, B, C):
-        files.write(sid, Stopped((), 1, None))
+        files.write(sid, ProcessExited((), 1, None))
     files.open(D, contents(cid=OTHER_CID, members=servers(D)))
     assert files.words == []
 
 
 def test_raft_state_lost_to_disk_fault_is_not_reported() -> None:
-    files = Files(RunContext(forgetful={"three"})).write(C, Term(5, B), Stopped((), 5, B))
-    files.open(C, contents(Appended(2, 1), commit=2, term=1)).write(C, Term(5, A))
+    files = Files(RunContext(forgetful={"three"})).write(C, TermRecorded(5, B), ProcessExited((), 5, B))
+    files.open(C, contents(EntryAppended(2, 1), commit=2, term=1)).write(C, TermRecorded(5, A))
     assert files.words == []
 
 
 def test_nb_and_sb_are_checked_independently() -> None:
     files = Files()
     sb = EventSource(Database.SB, "two", B)
-    file_contents = contents(Appended(2, 1), cid=OTHER_CID, commit=2, led=((1, B),))
-    files.monitor.record_raft_events([RaftEvent(9.0, sb, Opened(address(B), False, (), file_contents))])
+    file_contents = contents(EntryAppended(2, 1), cid=OTHER_CID, commit=2, led=((1, B),))
+    files.monitor.record_raft_events([RaftEvent(9.0, sb, FileOpened(address(B), False, (), file_contents))])
     assert files.words == []
 
 

@@ -21,7 +21,7 @@ from harness.procedures import remedies
 from harness.procedures.planning import order_search as orders
 from harness.procedures.planning import order_steps
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.cluster_descriptions import AT, NAMES, abbreviate_addresses, build_cluster
 from tests.support.golden import check
 from tests.support.paths import TRANSCRIPTS_DIR
@@ -84,7 +84,12 @@ class ScriptedExecutor:
 
 
 def evaluate_step(written, method, scenes):
-    names = {**REGISTRY, **{name: name for name in NAMES}, **{db.value: db for db in DATABASES}, "central": CENTRAL}
+    names = {
+        **STEP_CLASSES_BY_NAME,
+        **{name: name for name in NAMES},
+        **{db.value: db for db in DATABASES},
+        "central": CENTRAL,
+    }
     step = eval(re.sub(r"@(\w)", lambda result: repr(AT[result[1]]), written), names)
     view = scenes[0].view
     if method in ("act", "tend", "act_on_an_old_look"):

@@ -78,7 +78,7 @@ def test_plan_checks_workload_setting(
     lab: SimulatedExecutor, name: str, edits: dict[str, Any], expected: tuple[str, str] | None
 ) -> None:
     view = lab.view()
-    edited = kube_objects.workload(view.workload(name).kind, edit_object(lab, name, edits), name)
+    edited = kube_objects.parse_workload(view.workload(name).kind, edit_object(lab, name, edits), name)
     workloads = tuple(edited if workload.name == name else workload for workload in view.workloads)
     plan = guarded.add(view, "kube-ovn-control-plane4")
     checks = check_assumptions(replace(view, workloads=workloads), plan)
@@ -90,4 +90,4 @@ def test_plan_checks_workload_setting(
 @pytest.mark.parametrize("field", ["subPath", "subPathExpr"])
 def test_database_volume_with_sub_path_is_refused(lab: SimulatedExecutor, field: str) -> None:
     with pytest.raises(Refused):
-        deployed.describe(edit_object(lab, CENTRAL, {f"{CONTAINER}.volumeMounts.1.{field}": "db"}), [], "")
+        deployed.parse_installation(edit_object(lab, CENTRAL, {f"{CONTAINER}.volumeMounts.1.{field}": "db"}), [], "")

@@ -130,8 +130,8 @@ def test_recording_starts_at_first_view_and_shows_joining_server() -> None:
     recorder = RunRecorder()
     recorder.observe(replace(healthy(3).tell(Database.NB, C, status="joining cluster").view(), at=7.0))
     recording = recorder.recording("sim", "done", ())
-    assert recording.began == 7.0
-    assert "joining" in {state.role for lane in recording.lanes for state in lane.seen}
+    assert recording.started == 7.0
+    assert "joining" in {state.role for lane in recording.server_timelines for state in lane.states}
 
 
 def test_predicted_view_gains_pod_on_scale_up_only_for_ovn_central() -> None:

@@ -54,9 +54,9 @@ def test_plan_text_explains_missing_durations() -> None:
     plan = guarded.remove(view, OLD_NODE)
     times = estimate_durations(plan, view)
     assert not times.seconds
-    text = " ".join("\n".join(map(str, plan_lines(plan, plan.forecast(view), times=times))).split())
-    assert " ".join(times.unknown.split()) in text
-    assert "our-exporter" in times.unknown
+    text = " ".join("\n".join(map(str, plan_lines(plan, plan.forecast(view), durations=times))).split())
+    assert " ".join(times.unavailable_reason.split()) in text
+    assert "our-exporter" in times.unavailable_reason
 
 
 def test_lab_copies_optional_workloads_of_cluster() -> None:

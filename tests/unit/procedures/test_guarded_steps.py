@@ -50,7 +50,7 @@ from tests.support.views import DIRECTORY, LABEL, Cluster, central_pod, healthy,
 A, B, C, D, E = names_of(5)
 NB, SB = Database.NB, Database.SB
 AFTER = ("172.18.0.3", "172.18.0.4")
-COST = {rollout_order.DELETION_COST: str(rollout_order.KEEP_COST)}
+COST = {rollout_order.DELETION_COST: str(rollout_order.DELETE_LAST_COST)}
 
 
 def blocking_problem(step: Step, cluster: Cluster) -> str:
@@ -499,7 +499,7 @@ def test_rollout_step_replaces_exactly_one_pod_and_pauses_again() -> None:
     workload = view.workload("ovn-central")
     assert workload is not None
     assert workload.paused
-    assert len(rollout_order.outdated(view, workload)) == 2
+    assert len(rollout_order.outdated_pods(view, workload)) == 2
     assert not executor.stalled
 
 
@@ -518,7 +518,7 @@ def test_rollout_step_sets_negative_deletion_cost_if_next_pod_is_ambiguous(minor
     """From 1.22 on, the pods of B and C rank equally. In the second step, A's cost leaves C as the only candidate."""
     executor = about_to_roll(minor, leads=(NB,))
     victim = executor.pod_on(B).name
-    executor.annotate_pod(executor.pod_on(A).name, rollout_order.DELETION_COST, str(rollout_order.KEEP_COST))
+    executor.annotate_pod(executor.pod_on(A).name, rollout_order.DELETION_COST, str(rollout_order.DELETE_LAST_COST))
     executor.mutations.clear()
     run(executor, plan(RollNextPod(1, 3, last=A), RollNextPod(2, 3, last=A)))
     requests = [m for m in executor.mutations if m[0] in ("annotate_pod", "move_leadership", "resume")]
@@ -536,7 +536,7 @@ def test_leadership_transfer_of_both_databases_adds_no_delay() -> None:
 def test_leadership_transfer_times_out_without_error() -> None:
     executor = StubExecutor(healthy(3), still=True)
     executor.move_leadership = lambda database, via: Reply(0, "")  # type: ignore[method-assign]
-    transfer_leadership_away(executor, A, patience=5.0)
+    transfer_leadership_away(executor, A, timeout=5.0)
     assert executor.now() == 5.0
 
 
@@ -751,12 +751,12 @@ def test_rollout_step_for_old_node_is_done_if_replacement_pod_crash_loops_there(
 
 def test_rollout_step_forecasts_its_effect_on_failure_tolerance() -> None:
     three, four = (Forecast.from_view(healthy(n).view()) for n in (3, 4))
-    assert RollNextPod(1, 3).impact(three).during.worst == 0
-    assert RollNextPod(3, 3, leaver="172.18.0.5").impact(three).after.worst == 0
+    assert RollNextPod(1, 3).impact(three).during.worst_margin == 0
+    assert RollNextPod(3, 3, leaver="172.18.0.5").impact(three).after.worst_margin == 0
     joins = RollNextPod(1, 4, newcomer="172.18.0.6").impact(three)
-    assert (joins.during.worst, joins.after.worst) == (0, 1)
-    assert RollNextPod(2, 4).impact(four).during.worst == 0
-    assert RollNextPod(1, 2).impact(Forecast.from_view(healthy(2).view())).during.worst == -1
+    assert (joins.during.worst_margin, joins.after.worst_margin) == (0, 1)
+    assert RollNextPod(2, 4).impact(four).during.worst_margin == 0
+    assert RollNextPod(1, 2).impact(Forecast.from_view(healthy(2).view())).during.worst_margin == -1
 
 
 # -- clients -----------------------------------------------------------------------------------------------------

@@ -108,7 +108,7 @@ def build_partially_changed_cluster(number: int) -> tuple[LabExecutor, PlanReque
                 run_partially(lab, replace(request, procedure=kind, accept_stall=kind == "guarded"), rng.randint(1, 14))
             lab.sleep(rng.choice((5.0, 60.0, 400.0)))
         lab.sleep(200.0)
-        if Forecast.from_view(lab.view()).worst >= 0:
+        if Forecast.from_view(lab.view()).worst_margin >= 0:
             try:
                 build_plan(request, lab.view(), lab.files)
             except NothingToDo:
@@ -149,7 +149,9 @@ def run_case(number: int) -> str:
         except OvnswapError as error:
             return f"stopped: {error}"
         finally:
-            assert accepts or min(session.lowest.values()) >= 0, f"{number}: {request.description} lost quorum"
+            assert accepts or min(session.lowest_tolerance.values()) >= 0, (
+                f"{number}: {request.description} lost quorum"
+            )
     return "done"
 
 

@@ -16,7 +16,7 @@ from harness.operations import connection, history
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.procedures.steps import AwaitPodOn, ConfirmAddresses, RolloutStatus, SetAside, SetEnv, from_dict
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.legacy_titles import LEGACY_HEADINGS, find_step_number, format_legacy_title
 from tests.support.paths import RELEASED_DIR
 from tests.support.views import healthy
@@ -36,7 +36,7 @@ def test_legacy_titles_match_released_runbook(runbook: Path) -> None:
 
 
 def test_legacy_headings_name_existing_step_classes() -> None:
-    assert LEGACY_HEADINGS.keys() <= REGISTRY.keys()
+    assert LEGACY_HEADINGS.keys() <= STEP_CLASSES_BY_NAME.keys()
 
 
 def test_step_lookup_prefers_exact_legacy_title_to_later_partial_match() -> None:

@@ -20,7 +20,7 @@ def change(members: int, verb: str, dead: bool = False, *, careful: bool = True)
     """Return the search for removing or replacing the last member, or for adding a node."""
     before, last, spare = (1 << members) - 1, 1 << members - 1, 1 << members
     after = {"remove": before ^ last, "add": before | spare, "replace": before ^ last | spare}[verb]
-    return OrderSearch(ModelState.from_members(before, members + 1), after, last * dead, careful=careful)
+    return OrderSearch(ModelState.from_members(before, members + 1), after, last * dead, guarded_commands_only=careful)
 
 
 def commands(change: OrderSearch) -> tuple[ModelCommand, ...]:
@@ -28,7 +28,7 @@ def commands(change: OrderSearch) -> tuple[ModelCommand, ...]:
 
 
 def cost(change: OrderSearch, commands: tuple[ModelCommand, ...]) -> OrderCost:
-    state, total = change.first, OrderCost()
+    state, total = change.initial_state, OrderCost()
     for command in commands:
         step = next(step for step in change.list_moves(state) if step.command == command)
         state, total = step.state, total.plus(step.cost)
@@ -42,7 +42,11 @@ def test_model_predicts_quorum_loss_for_documented_removal() -> None:
         ModelCommand(CommandKind.KICK_SB, 2),
         ModelCommand(CommandKind.UNLABEL, 2),
     )
-    all_commands = (*documented, ModelCommand(CommandKind.SCALE, 2), ModelCommand(CommandKind.LIST, three.after))
+    all_commands = (
+        *documented,
+        ModelCommand(CommandKind.SCALE, 2),
+        ModelCommand(CommandKind.LIST, three.target_members),
+    )
     assert cost(three, all_commands).without >= 60, "both remaining members restart"
     assert find_best_order(three).cost.without == 0
 
@@ -90,7 +94,7 @@ def test_search_restores_earlier_node_ips_before_removing_member() -> None:
     """The third pod cannot start because its NODE_IPS omits it. Restoring the list keeps quorum during restarts."""
     state = ModelState(0b111, 0b111, (0b111, 0b111, 0b011), 0b111, listed=0b011, made=0b011, replicas=3)
     alone, undone = (
-        find_best_order(OrderSearch(state, 0b011, careful=True, earlier=frozenset(earlier)))
+        find_best_order(OrderSearch(state, 0b011, guarded_commands_only=True, earlier_node_ips=frozenset(earlier)))
         for earlier in ((), {0b111})
     )
     assert alone.steps == ()
@@ -101,7 +105,7 @@ def test_search_restores_earlier_node_ips_before_removing_member() -> None:
 def test_new_node_is_labeled_only_after_every_member_has_pod() -> None:
     """With two free nodes, the scheduler could place the pod on either one."""
     scaled_in = ModelState.from_members(0b111, 4)._replace(pods=(0b111, 0b111, 0, 0), replicas=2)
-    verbs = [command.verb for command in commands(OrderSearch(scaled_in, 0b1110, careful=True))]
+    verbs = [command.verb for command in commands(OrderSearch(scaled_in, 0b1110, guarded_commands_only=True))]
     assert verbs.index(CommandKind.SCALE) < verbs.index(CommandKind.LABEL)
 
 
@@ -112,7 +116,7 @@ def test_search_finds_no_order_for_empty_target() -> None:
 
 def test_search_handles_cluster_without_pods_or_addresses() -> None:
     empty = ModelState(0b111, 0b111, (0, 0, 0), 0, listed=0, made=0, replicas=3)
-    assert find_best_order(OrderSearch(empty, 0b011, careful=True)).states > 1
+    assert find_best_order(OrderSearch(empty, 0b011, guarded_commands_only=True)).states > 1
 
 
 @pytest.mark.parametrize("members", [3, 4])
@@ -139,13 +143,13 @@ def test_scaling_up_grows_newer_of_two_equal_replica_sets() -> None:
 
 class KicksFirst(OrderSearch):
     def list_moves(self, state):
-        waits = (state.nb | state.sb) & ~self.after
+        waits = (state.nb | state.sb) & ~self.target_members
         return [step for step in super().list_moves(state) if not (waits and step.cost.restarts)]
 
 
 class KicksLast(OrderSearch):
     def list_moves(self, state):
-        waits = any(self.after >> node & 1 and state.pods[node] != self.after for node in self.nodes)
+        waits = any(self.target_members >> node & 1 and state.pods[node] != self.target_members for node in self.nodes)
         return [step for step in super().list_moves(state) if not (waits and step.command.verb <= CommandKind.KICK_SB)]
 
 
@@ -162,7 +166,7 @@ class KicksLast(OrderSearch):
 def test_forced_kick_order_costs_more_than_best_order(forced, members, verb, steered, forced_cost, best_cost) -> None:
     usual = change(members, verb)
     result = [
-        find_best_order(kind(usual.first, usual.after, steered=steered, careful=True)).cost
+        find_best_order(kind(usual.initial_state, usual.target_members, steered=steered, careful=True)).cost
         for kind in (forced, OrderSearch)
     ]
     assert [(item.without, item.exposed, item.restarts) for item in result] == [forced_cost, best_cost]

@@ -19,7 +19,7 @@ from harness.procedures import documented, guarded
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Backup, Label, MoveMonitor, Remove, Scale, SetEnv, ShowStatus, Step, from_dict
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report.plan_commands import rollback_commands
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
@@ -27,7 +27,7 @@ from tests.support.views import healthy, names_of
 A, B, C, D = names_of(4)
 
 BUILTIN_STEPS = sorted(
-    (cls for cls in REGISTRY.values() if cls.__module__.startswith("harness.")), key=lambda c: c.__name__
+    (cls for cls in STEP_CLASSES_BY_NAME.values() if cls.__module__.startswith("harness.")), key=lambda c: c.__name__
 )
 
 VALUES: dict[object, st.SearchStrategy[object]] = {

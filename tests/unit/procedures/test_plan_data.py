@@ -227,5 +227,5 @@ def test_mutations_are_listed_per_step_with_unique_names():
     )
     assert mutations.apply_mutation(plan, f"drop {backup}", HEALTHY_VIEW).steps == plan.steps[1:]
     for text in ("drop", f"hammer {backup}"):
-        with pytest.raises(BadInput, match=", ".join(mutations.KINDS)):
+        with pytest.raises(BadInput, match=", ".join(mutations.MUTATION_KINDS)):
             mutations.apply_mutation(plan, text, HEALTHY_VIEW)

@@ -53,13 +53,13 @@ def test_adding_existing_member_has_nothing_to_do_despite_outdated_ovs_pod_on_de
 def test_step_order_does_not_reuse_node_ips_of_pods_with_other_outdated_settings():
     view = build_cluster("3, held ab").view
     behind = with_central_pods(view, (replace(pod, behind=True) for pod in view.pods_of(CENTRAL)))
-    lists = [order_steps.choose_order(item, (AT["a"], AT["b"])).change.earlier for item in (view, behind)]
+    lists = [order_steps.choose_order(item, (AT["a"], AT["b"])).change.earlier_node_ips for item in (view, behind)]
     assert lists == [{0b011, 0b111}, {0b011}]
 
 
 def test_step_order_does_not_reuse_node_ips_that_starts_with_non_member():
     order = order_steps.choose_order(build_cluster("3, node-ips dabc").view, (AT["a"], AT["b"]))
-    assert [order.lists[item] for item in order.change.earlier] == [(AT["a"], AT["b"], AT["c"])]
+    assert [order.node_ips_by_mask[item] for item in order.change.earlier_node_ips] == [(AT["a"], AT["b"], AT["c"])]
 
 
 def test_server_unaware_of_its_kick_is_not_healthy():

@@ -14,7 +14,7 @@ from harness.errors import OvnswapError
 from harness.executor import Reply
 from harness.procedures import steps
 from harness.procedures.steps import recover
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.projection import explain_swappable
 from tests.support.cluster_descriptions import build_cluster
 from tests.support.messages import mentions
@@ -44,7 +44,7 @@ def test_steps_can_be_reordered_only_if_independent(first, second, why):
 
 @pytest.mark.parametrize("name", [["Scale"], "Goal", "Removal", "_Status"])
 def test_from_dict_rejects_names_that_are_not_concrete_steps(name):
-    assert "Scale" in REGISTRY
+    assert "Scale" in STEP_CLASSES_BY_NAME
     with pytest.raises(ValueError, match="unknown step"):
         steps.from_dict({"step": name})
 
@@ -61,7 +61,7 @@ def outcome(step, monkeypatch, backup, today=TODAY, code=0, name="kube"):
         contacted.append(node)
         return Reply(code, "today")
 
-    files = {"old": replace(TODAY, rows={"ACL": 3}, **backup), "today": today}
+    files = {"old": replace(TODAY, row_counts={"ACL": 3}, **backup), "today": today}
     monkeypatch.setattr(recover, "read_backup", lambda path: files[path.name])
     executor = SimpleNamespace(name=name, backup=ask, restore=ask)
     try:
@@ -76,7 +76,7 @@ def outcome(step, monkeypatch, backup, today=TODAY, code=0, name="kube"):
     [
         ({}, {}, (ROWS,)),
         ({"identity": ""}, {}, (ROWS,)),
-        ({}, {"today": replace(TODAY, identity="")}, (ROWS,)),
+        ({}, {"today": replace(TODAY, installation_id="")}, (ROWS,)),
         ({"identity": "0b:0b:0b"}, {}, ("old", "mac_prefix", "0b:0b:0b", "0a:0a:0a")),
         ({"schema": "6.0.0"}, {}, ("old", "6.0.0", "nb", "7.0.0")),
         ({"columns": {}}, {}, ("old", "nb", "ACL.name")),

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 
 import pytest
 
-from harness.addons.runbooks.command_table import FORMS
+from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
 from tests.support.golden import REWRITE
@@ -52,7 +52,8 @@ def format_orders() -> str:
         ):
             start = ModelState.from_members(before, members + 1)
             guarded, best = (
-                find_best_order(OrderSearch(start, after, dead, careful=careful)) for careful in (True, False)
+                find_best_order(OrderSearch(start, after, dead, guarded_commands_only=careful))
+                for careful in (True, False)
             )
             if guarded.steps:
                 costs = (f"{cost.without} / {cost.exposed} / {cost.restarts}" for cost in (guarded.cost, best.cost))
@@ -61,7 +62,7 @@ def format_orders() -> str:
 
 
 def format_commands() -> str:
-    return "\n".join(["```", *(form.example for form in FORMS), "```", ""])
+    return "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```", ""])
 
 
 TABLES: dict[tuple[str, str], Callable[[], str]] = {

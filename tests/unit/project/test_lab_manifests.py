@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ci.kind import manifests
-from fake_kube.kube_ovn import CENTRAL, CONTROLLER, OVS
+from fake_kube.kube_ovn import CENTRAL, CONTROLLER, OVS_DAEMONSET
 from fake_kube.profile import kube_ovn_profile
 
 IPS = "10.0.0.3,10.0.0.4,10.0.0.5"
@@ -20,7 +20,7 @@ def workload_specs(release: str, minor: int = 20, placement: str | None = None, 
     }
 
 
-@pytest.mark.parametrize(("name", "database"), [(CONTROLLER, "nb"), (OVS, "sb")])
+@pytest.mark.parametrize(("name", "database"), [(CONTROLLER, "nb"), (OVS_DAEMONSET, "sb")])
 def test_client_pod_runs_fake_client_and_mounts_only_tls_secret(name: str, database: str) -> None:
     spec = workload_specs("v1.13.15", ssl=True)[name]["template"]["spec"]
     (container,) = spec["containers"]
@@ -47,7 +47,7 @@ def test_placement_option_selects_node_selector_or_affinity(placement: str) -> N
 
 def test_daemonset_uses_max_surge_only_if_kubernetes_supports_it() -> None:
     def rolling(release: str, minor: int) -> Any:
-        return workload_specs(release, minor)[OVS]["updateStrategy"].get("rollingUpdate")
+        return workload_specs(release, minor)[OVS_DAEMONSET]["updateStrategy"].get("rollingUpdate")
 
     assert rolling("v1.13.15", 20) == {"maxUnavailable": 1}
     assert rolling("v1.13.15", 29) == {"maxSurge": 1, "maxUnavailable": 0}

@@ -25,9 +25,9 @@ def extract_corpus(commit: str, directory: Path) -> tuple[corpus.CorpusEntry, ..
 @pytest.mark.parametrize("commit", [RELEASES[0], RELEASES[-1]])
 def test_known_failures_from_earlier_releases_still_match_current_failure_messages(commit: str, tmp_path: Path) -> None:
     replays = corpus.procedure_replays(extract_corpus(commit, tmp_path), "sim")
-    quoting = {name: replay for name, replay in replays if " " in replay.says}
+    quoting = {name: replay for name, replay in replays if " " in replay.reason_pattern}
     assert len(quoting) >= 10
     for name, replay in quoting.items():
         summary = single_run.run(replay.case)
-        assert summary.verdict.value in replay.ends, name
-        assert any(re.search(replay.says, reason) for reason in summary.reasons), (name, summary.reasons)
+        assert summary.verdict.value in replay.expected_outcomes, name
+        assert any(re.search(replay.reason_pattern, reason) for reason in summary.reasons), (name, summary.reasons)

@@ -185,4 +185,4 @@ def test_shrink_starts_no_run_once_halted(monkeypatch: pytest.MonkeyPatch) -> No
     )
     hit = PlannedFault.parse("1:before:lost-answer")
     failed = replace(failed, case=replace(failed.case, hits=(hit,)))
-    assert shrink.shrink(failed, halt=lambda: True).runs == 0
+    assert shrink.shrink(failed, should_stop=lambda: True).runs == 0

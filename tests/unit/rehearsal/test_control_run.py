@@ -113,7 +113,9 @@ def test_fault_is_blamed_only_if_control_run_hits_node_with_same_raft_role(role:
 def test_position_in_node_ips_affects_blame_only_for_second_cluster_failure() -> None:
     split = "S15: nb has 2 cluster ids: a, b"
     for verdict, reason, attributed in ((Verdict.UNSAFE, split, False), (Verdict.STUCK, "nb has no leader", True)):
-        first = summary(f"9:during:wipe@{FIRST}", FaultContext(3, LEADER, first=True), verdict, (reason,))
+        first = summary(
+            f"9:during:wipe@{FIRST}", FaultContext(3, LEADER, is_first_in_node_ips=True), verdict, (reason,)
+        )
         assert bool(Controls(FakeControlRunner(LEADER, verdict, (reason,))).attribution_reason(first)) == attributed
 
 
@@ -161,7 +163,7 @@ def test_external_automation_is_blamed_only_after_members_have_changed(fault: st
     assert Controls().attribution_reason(summary(f"20:before:{fault}", FaultContext(3))) == ""
     for injection_point in ("30:before", "31:after"):
         reason = Controls().attribution_reason(
-            summary(f"{injection_point}:{fault}", FaultContext(3, over=injection_point == "31:after"))
+            summary(f"{injection_point}:{fault}", FaultContext(3, is_after_last_step=injection_point == "31:after"))
         )
         assert mentions(reason, fault)
 
@@ -200,7 +202,7 @@ def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
 def test_control_run_records_raft_role_of_node_hit_by_fault() -> None:
     control = single_run.run(idle_cluster_case(ClusterSpec(members=3), "crash", FIRST))
     assert (control.verdict, control.ends) == (Verdict.DONE, ("done",))
-    assert control.moments == (FaultContext(3, LEADER, first=True, over=False),)
+    assert control.moments == (FaultContext(3, LEADER, is_first_in_node_ips=True, is_after_last_step=False),)
 
 
 def test_reports_count_failures_caused_by_faults_separately() -> None:
@@ -208,7 +210,7 @@ def test_reports_count_failures_caused_by_faults_separately() -> None:
     tally.add(controls.attribute_failure(summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER))))
     tally.add(summary(f"9:during:crash@{SECOND}", FaultContext(3, MEMBER), Verdict.DONE, ()))
     assert (tally.failed_runs, tally.runs, tally.verdicts[Verdict.LAID], tally.by_invariant) == (0, 2, 1, {})
-    assert [(attributed.count, dict(attributed.troubles)) for attributed in tally.attributed_failures] == [
+    assert [(attributed.count, dict(attributed.fault_counts)) for attributed in tally.attributed_failures] == [
         (1, {"wipe": 1})
     ]
     result = Rehearsal(REPLACE, "d", "here", ReplayArguments("x"), tally, 2, 1, 1.0, "", 2)

@@ -13,7 +13,7 @@ from harness.rehearsal.case import Case, Position
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.search import covering_array, fault_plans
 from harness.rehearsal.search.single_faults import InjectionPoint, single_faults
-from harness.rehearsal.statistics import cells
+from harness.rehearsal.statistics import fault_step_combinations
 from harness.tape import ScheduleSource
 
 CASE = Case(PlanRequest("guarded", "remove", "c"), ClusterSpec())
@@ -51,7 +51,7 @@ def test_pairwise_array_omits_pair_that_fits_no_valid_row() -> None:
 
 
 def test_fault_pairs_cover_steps_fault_types_and_nodes() -> None:
-    generated = list(fault_plans.pairs(CASE, INJECTION_POINTS, FAULT_TYPES))
+    generated = list(fault_plans.covering_fault_pairs(CASE, INJECTION_POINTS, FAULT_TYPES))
     everything = list(fault_plans.all_pairs(CASE, INJECTION_POINTS, FAULT_TYPES))
     assert len(generated) < len(everything) / 5
     assert {case.hits for case in generated} <= {hits for case in everything for hits in (case.hits, case.hits[::-1])}
@@ -65,7 +65,9 @@ def test_fault_pairs_cover_steps_fault_types_and_nodes() -> None:
     assert steps == {(a, b) for a in range(6) for b in range(a, 6)}
     fault_pairs = {(a.trouble, b.trouble) for a, b in (case.hits for case in generated)}
     assert fault_pairs == {(a.name, b.name) for a in FAULT_TYPES for b in FAULT_TYPES}
-    assert cells(generated) == cells(single_faults(CASE, INJECTION_POINTS, FAULT_TYPES))
+    assert fault_step_combinations(generated) == fault_step_combinations(
+        single_faults(CASE, INJECTION_POINTS, FAULT_TYPES)
+    )
 
 
 def test_cases_are_grouped_by_random_timing_schedule() -> None:
@@ -84,7 +86,7 @@ def test_timing_schedules_start_with_requested_seed_then_mix_uniform_and_priorit
 
 @pytest.mark.parametrize("count", [0, 1, 2, 3, 64, 65, 1000])
 def test_shuffled_yields_each_number_once(count: int) -> None:
-    generated = list(fault_plans.shuffled(count))
+    generated = list(fault_plans.shuffled_indexes(count))
     assert sorted(generated) == list(range(count))
     assert count < 3 or generated != sorted(generated)
 

@@ -32,7 +32,7 @@ PARTITIONED = step_lookup.hit(
     Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1), core=True),
     f"roll pod 1:before:partition@{SECOND}",
 )
-LEFT_BROKEN = replace(PARTITIONED, edits=(Edit(partial_heal.CHOICE, 1, 1),))
+LEFT_BROKEN = replace(PARTITIONED, edits=(Edit(partial_heal.BROKEN_NODES_CHOICE, 1, 1),))
 
 
 def view(members: int = 3) -> ClusterView:
@@ -97,7 +97,7 @@ def test_run_is_stuck_if_healed_nodes_do_not_converge(monkeypatch: pytest.Monkey
     left_broken = LEFT_BROKEN.spec.addresses()[1]
     assert not any(left_broken in reason for reason in summary.reasons), "the reasons must be about the other nodes"
     shrunk = shrink.shrink(summary)
-    assert shrunk.whole
+    assert shrunk.is_complete
     assert shrunk.case.core, "the failure requires partial healing"
 
 
@@ -106,7 +106,7 @@ def test_shrinking_heals_all_faults_if_failure_does_not_need_broken_node() -> No
     failed = single_run.run(replace(PARTITIONED, mutation="drop Remove(nb, 172.18.0.5)"))
     assert failed.has_failed, failed.reasons
     shrunk = shrink.shrink(failed)
-    assert shrunk.whole
+    assert shrunk.is_complete
     assert (shrunk.case.core, shrunk.case.hits) == (False, ())
 
 

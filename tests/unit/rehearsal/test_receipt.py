@@ -18,7 +18,7 @@ from harness.rehearsal import receipt
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import RehearsalTally, cells
+from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
 from harness.report.rehearsal_text import ReplayArguments, replay_command
 from harness.tape import Edit
 from tests.support.cli import error_of, ovnswap
@@ -53,7 +53,7 @@ def test_rehearsal_totals_count_each_step_and_fault_once_and_keep_worst_case() -
     ]
     for run in runs:
         tally.add(run)
-    assert tally.tried == cells(run.case for run in runs) == {(3, "crash"), (4, "wipe"), (5, "wipe")}
+    assert tally.tried == fault_step_combinations(run.case for run in runs) == {(3, "crash"), (4, "wipe"), (5, "wipe")}
     assert tally.by_invariant == {"S15": 1, "S17": 1, "stuck": 1}
     assert (tally.worst["tolerance 0"].seconds, tally.worst["tolerance 0"].case) == (9.0, runs[1].case)
 
@@ -74,7 +74,7 @@ def test_report_directory_is_overwritten_and_saved_result_matches_plan(tmp_path:
     assert (directory / "report.txt").read_text().startswith(result.stdout)
     loaded = receipt.load((directory / "receipt.json").read_text(), "receipt.json")
     receipt.check_matches_plan(loaded, plan())
-    assert (loaded.verdict, loaded.partial, loaded.fields["runs"]) == ("passed", "--runs 2", 2)
+    assert (loaded.verdict, loaded.incomplete_reason, loaded.fields["runs"]) == ("passed", "--runs 2", 2)
     assert loaded.faults == ("crash",)
     assert "passed: 2 of " in receipt.summarize(loaded)
     assert f"1 of {len(FAULTS)} fault types" in receipt.summarize(loaded)

@@ -56,7 +56,7 @@ def test_determinism_check_reruns_all_failures_and_some_passes_in_shuffled_order
     sample = determinism.RerunSample()
     for seed in range(2000):
         verdict = Verdict.STUCK if seed % 100 == 7 else Verdict.DONE
-        sample.offer(replace(passed, case=replace(REMOVE, seed=seed), verdict=verdict))
+        sample.consider_run(replace(passed, case=replace(REMOVE, seed=seed), verdict=verdict))
     digests = sample.selected_cases()
     assert 25 <= sample.chosen == len(digests) <= 60
     assert {seed for seed in range(2000) if seed % 100 == 7} <= {case.seed for case, _ in digests}
@@ -78,7 +78,7 @@ def test_shrink_removes_everything_irrelevant_to_failure() -> None:
     assert failed.reasons[0].startswith("S15")
     result = shrink.shrink(failed)
     assert [str(hit) for hit in result.case.hits] == [f"1:before:wipe@{FIRST}"], "the fault moves to the earliest step"
-    assert (result.case.source, result.whole) == (ScheduleSource(), True)
+    assert (result.case.source, result.is_complete) == (ScheduleSource(), True)
     assert (result.case.spec.members, result.case.spec.spares) == (3, 0)
     assert single_run.run(result.case).digest == result.summary.digest
     assert result.runs < 20
@@ -87,7 +87,7 @@ def test_shrink_removes_everything_irrelevant_to_failure() -> None:
 def test_shrink_stops_at_run_limit() -> None:
     failed = single_run.run(DOCUMENTED)
     result = shrink.shrink(failed, lambda summary: summary.case.seed is not None, runs=1)
-    assert (result.whole, result.case) == (False, DOCUMENTED)
+    assert (result.is_complete, result.case) == (False, DOCUMENTED)
 
 
 def test_minimize_keeps_only_required_items() -> None:

@@ -21,7 +21,7 @@ from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.remedies import diagnose
 from harness.procedures.steps import Backup, Step
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report import json_data as data
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_markdown import render_runbook
@@ -74,7 +74,11 @@ def every_step(payload: str) -> tuple[Step, ...]:
         "Database": Database.NB,
         "tuple[str, ...]": ("one" + payload, "two" + payload),
     }
-    own = [cls for cls in REGISTRY.values() if cls.__module__.startswith("harness.") and cls.__name__ != "KickSilent"]
+    own = [
+        cls
+        for cls in STEP_CLASSES_BY_NAME.values()
+        if cls.__module__.startswith("harness.") and cls.__name__ != "KickSilent"
+    ]
     return tuple(cls(**{field.name: samples[str(field.type)] for field in fields(cls)}) for cls in own)
 
 

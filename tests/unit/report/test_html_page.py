@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.recording import Lane, Margin, Mark, MarkKind, ServerState
+from harness.cluster.recording import Margin, MarkKind, ServerState, ServerTimeline, TimelineEvent
 from harness.report.page import DisplayedRecording, ReportRun, Table, render
 from harness.report.page.spacetime import draw_diagrams
 from harness.report.page.svg import TimeScale, element, format_time
-from harness.report.page.timeline import GUTTER, WIDTH, chart_end, configuration_intervals, draw_timeline
+from harness.report.page.timeline import LABEL_COLUMN_WIDTH, WIDTH, chart_end, configuration_intervals, draw_timeline
 from harness.report.wording import format_violation
 from tests.support.html_page import A, B, Reader, page, recording
 from tests.support.messages import mentions
@@ -126,7 +126,7 @@ def test_timeline_shows_quorum_loss_long_after_last_step() -> None:
     late = replace(recording(), ended=5000.0, margins={Database.NB: (Margin(0, 0), Margin(4000, -1), Margin(4500, 0))})
     assert chart_end(late) == 5000.0
     (loss,) = Reader(draw_timeline(late)).named("rect", "below")
-    assert float(loss["width"] or 0) == pytest.approx((WIDTH - 14 - GUTTER) / 10, abs=0.1)
+    assert float(loss["width"] or 0) == pytest.approx((WIDTH - 14 - LABEL_COLUMN_WIDTH) / 10, abs=0.1)
 
 
 def test_timeline_marks_interval_in_which_no_server_reports_members() -> None:
@@ -136,10 +136,10 @@ def test_timeline_marks_interval_in_which_no_server_reports_members() -> None:
 
 def test_configuration_comes_from_leader_with_highest_term() -> None:
     """A deposed leader may still consider itself the leader, but its configuration is outdated."""
-    old = Lane(
+    old = ServerTimeline(
         Database.NB, "a", A, (ServerState(0, "leader", 3, "aaaa", (A, B)), ServerState(9, "leader", 3, "aaaa", (A,)))
     )
-    new = Lane(Database.NB, "b", B, (ServerState(5, "leader", 4, "bbbb", (A, B)),))
+    new = ServerTimeline(Database.NB, "b", B, (ServerState(5, "leader", 4, "bbbb", (A, B)),))
     assert [seen.members for _, _, seen in configuration_intervals((old, new), 20)] == [(A, B)]
 
 
@@ -158,13 +158,13 @@ def test_message_diagram_shows_delivered_and_blocked_messages_in_order() -> None
 
 
 def test_message_diagram_shows_fault_between_messages() -> None:
-    with_fault = replace(recording(), marks=(Mark(20.55, MarkKind.FAULT, "partitioned for 45 s"),))
+    with_fault = replace(recording(), marks=(TimelineEvent(20.55, MarkKind.FAULT, "partitioned for 45 s"),))
     [(_, svg)] = draw_diagrams(with_fault)
     assert svg.index("20.500 s") < svg.index("partitioned for 45 s") < svg.index("20.600 s")
 
 
 def test_report_renders_empty_recording() -> None:
-    empty = replace(recording(), lanes=(), margins={}, marks=(), history=None, letters=(), attempts=())
+    empty = replace(recording(), server_timelines=(), margins={}, marks=(), history=None, messages=(), attempts=())
     assert "<svg" in render(page(empty))
 
 

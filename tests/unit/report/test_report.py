@@ -21,10 +21,10 @@ from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
 from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
-from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
-from harness.rehearsal.durations import UNKNOWN, estimate_durations, format_clock, format_minutes
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations, format_clock, format_minutes
 from harness.report import terminal as tables
 from harness.report import text
 from harness.report.plan_commands import rollback_commands, step_command_lines, step_commands
@@ -75,7 +75,7 @@ every_plan = pytest.mark.parametrize("name", PLANS)
 
 
 def test_every_step_describes_its_completion_condition() -> None:
-    own = {cls for cls in REGISTRY.values() if cls.__module__.startswith("harness.")}
+    own = {cls for cls in STEP_CLASSES_BY_NAME.values() if cls.__module__.startswith("harness.")}
     without = {cls for cls in own if not cls.done and cls.done_when is Step.done_when}
     assert without == {KickSilent}, "only KickSilent has no condition to wait for"
 
@@ -254,7 +254,10 @@ def test_clear_files_command_runs_only_on_target_node() -> None:
     index = next(i for i, step in enumerate(plan.steps) if isinstance(step, ClearFiles))
     (command_line,) = step_commands(plan.steps, view)[index]
     renamed = set_aside("/etc/origin/ovn", *DATABASES)
-    assert (command_line.command, command_line.by_hand) == (restrict_to_node(plan.target.address, renamed), f"on {A}")
+    assert (command_line.command, command_line.manual_reason) == (
+        restrict_to_node(plan.target.address, renamed),
+        f"on {A}",
+    )
 
 
 # -- runbooks ---------------------------------------------------------------------------------------------------------
@@ -336,7 +339,7 @@ def test_duration_estimate_grows_with_number_of_nodes() -> None:
 
 def test_duration_of_refused_plan_is_unknown() -> None:
     view = healthy(3).kill(C).view()
-    assert estimate_durations(guarded.remove(view, B), view) == UNKNOWN
+    assert estimate_durations(guarded.remove(view, B), view) == UNKNOWN_DURATIONS
 
 
 def test_kick_phase_comes_before_prepare_phase_for_dead_node() -> None:

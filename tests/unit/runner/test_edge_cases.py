@@ -65,7 +65,7 @@ def test_step_command_has_expected_target_or_duration(step, cluster, expected):
 
 def test_roll_command_waits_for_replacement_of_unscheduled_pod():
     view = healthy(3).put_pod(POD[C], node=None, ready=False).view()
-    assert "while ! kubectl get" in lines.roll(view, view.pods_of(CENTRAL)[2], None, "")[1]
+    assert "while ! kubectl get" in lines.roll_one_pod_commands(view, view.pods_of(CENTRAL)[2], None, "")[1]
 
 
 @pytest.mark.parametrize(("ready", "pod"), [(True, POD[A]), (False, "<POD>")])
@@ -212,12 +212,12 @@ def test_recorder_handles_refused_plan_and_unfinished_step():
     recorder = RunRecorder()
     recorder.end_attempt("refused")
     empty = recorder.recording("sim", "", ())
-    assert (empty.began, empty.attempts[0].total) == (0.0, 0)
+    assert (empty.started, empty.attempts[0].total) == (0.0, 0)
     recorder.observe(healthy(1).view())
     for kind in ("started", "waiting"):
         recorder.record_progress(Progress(kind, 1, 1, steps.ListPods(), 2.0))
     assert recorder.steps[0].ended is None
-    assert [lane.seen[0].sid for lane in recorder.recording("sim", "", ()).lanes] == ["1b9a", "3722"]
+    assert [lane.states[0].sid for lane in recorder.recording("sim", "", ()).server_timelines] == ["1b9a", "3722"]
 
 
 def test_write_probe_infers_earlier_rows_and_keeps_stop_time():

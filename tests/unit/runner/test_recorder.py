@@ -31,9 +31,11 @@ def test_recording_does_not_change_run() -> None:
 
 def test_recording_contains_leaders_and_failure_tolerance() -> None:
     _, recording = single_run.run_recorded(CASE)
-    leaders = {lane.node for lane in recording.lanes for state in lane.seen if state.role == "leader"}
+    leaders = {lane.node for lane in recording.server_timelines for state in lane.states if state.role == "leader"}
     assert A in leaders
-    lowest = min(m.servers for line in recording.margins.values() for m in line if m.servers is not None)
+    lowest = min(
+        m.tolerated_failures for line in recording.margins.values() for m in line if m.tolerated_failures is not None
+    )
     assert lowest == -1
     assert recording.history is not None
 
@@ -44,18 +46,18 @@ def test_recorder_stores_only_state_changes() -> None:
     for at in range(5):
         recorder.observe(replace(view, at=float(at)))
     recording = recorder.recording("sim", "done", ())
-    assert {len(lane.seen) for lane in recording.lanes} == {1}
-    assert [(m.at, m.servers) for m in recording.margins[Database.NB]] == [(0.0, 1)]
-    assert (recording.began, recording.ended) == (0.0, 4.0)
+    assert {len(lane.states) for lane in recording.server_timelines} == {1}
+    assert [(m.at, m.tolerated_failures) for m in recording.margins[Database.NB]] == [(0.0, 1)]
+    assert (recording.started, recording.ended) == (0.0, 4.0)
 
 
 def test_unresponsive_server_is_recorded_without_role() -> None:
     recorder = RunRecorder()
     recorder.observe(replace(healthy(3).view(), at=0.0))
     recorder.observe(replace(healthy(3).kill(C).view(), at=2.0))
-    lanes = recorder.recording("sim", "done", ()).lanes
+    lanes = recorder.recording("sim", "done", ()).server_timelines
     [lane] = [lane for lane in lanes if lane.node == C and lane.database is Database.NB]
-    assert [(state.at, bool(state.role)) for state in lane.seen] == [(0.0, True), (2.0, False)]
+    assert [(state.at, bool(state.role)) for state in lane.states] == [(0.0, True), (2.0, False)]
 
 
 def test_recorder_keeps_messages_around_first_violation() -> None:
@@ -63,9 +65,9 @@ def test_recorder_keeps_messages_around_first_violation() -> None:
     for number in range(1000):
         recorder.record_message(RecordedMessage(number / 10, Database.NB, "x", "y", str(number)))
     recorder.record_event(80.0, MarkKind.FAULT, "crash")
-    assert max(message.at for message in recorder.recording("sim", "done", ()).letters) > 80
+    assert max(message.at for message in recorder.recording("sim", "done", ()).messages) > 80
     recorder.record_event(50.0, MarkKind.BAD, "no quorum")
-    messages = recorder.recording("sim", "unsafe", ()).letters
+    messages = recorder.recording("sim", "unsafe", ()).messages
     assert len(messages) == MAX_MESSAGES
     assert all(abs(message.at - 50.0) <= 4.0 for message in messages)
     assert [message.at for message in messages] == sorted(message.at for message in messages)
@@ -76,7 +78,7 @@ def test_recorder_keeps_last_messages_if_none_are_near_violation() -> None:
     for number in range(100):
         recorder.record_message(RecordedMessage(number / 10, Database.NB, "x", "y", str(number)))
     recorder.record_event(50.0, MarkKind.BAD, "no quorum")
-    messages = recorder.recording("sim", "unsafe", ()).letters
+    messages = recorder.recording("sim", "unsafe", ()).messages
     assert [message.words for message in messages] == [str(number) for number in range(100 - MIN_MESSAGES, 100)]
 
 

@@ -99,7 +99,7 @@ def test_journal_writes_run_fields_once_and_keeps_non_ascii_text(tmp_path):
         journal.run_fields = {"who": "王"}
         journal.record("run")
         journal.record("step")
-        journal.note("margin", servers=1)
+        journal.record_without_timestamp("margin", servers=1)
         journal.close()
     text = re.sub(r', "time": "[-0-9T:.]+Z"', "", journal.path.read_text(encoding="utf-8"))
     assert text == '{"event": "run", "who": "王"}\n{"event": "step"}\n{"event": "margin", "servers": 1}\n'
@@ -153,7 +153,7 @@ def test_recorder_journals_changes_of_server_state_and_tolerance():
 def test_timeline_has_no_row_for_server_that_was_never_queried():
     recorder = RunRecorder()
     recorder.observe(build_cluster("3, unasked sb c").view)
-    lanes = recorder.recording("sim", "", ()).lanes
+    lanes = recorder.recording("sim", "", ()).server_timelines
     assert " ".join(f"{lane.database}-{lane.node}" for lane in lanes) == "nb-a nb-b nb-c sb-a sb-b"
 
 
@@ -177,7 +177,7 @@ def test_recorder_keeps_messages_within_five_seconds_of_fault():
     recorder.record_event(10.0, MarkKind.FAULT, "crash")
     for at in (15.5, 15.0, *[10.0] * 20):
         recorder.record_message(RecordedMessage(at, NB, "a", "b", "vote"))
-    assert [message.at for message in recorder.recording("sim", "", ()).letters] == [*[10.0] * 20, 15.0]
+    assert [message.at for message in recorder.recording("sim", "", ()).messages] == [*[10.0] * 20, 15.0]
 
 
 # -- the write probe ---------------------------------------------------------------------------------------------------
@@ -259,7 +259,7 @@ def test_observer_accumulates_wiped_nodes_across_polls():
 
 @pytest.mark.parametrize(("error", "how"), [(Refused, "refused"), (StepFailed, "stopped")])
 def test_run_outcome_depends_on_error_type(error, how):
-    assert MonitoredExecutor(StubExecutor(healthy(3))).attempt(plan_of(_Ends(error.__name__))).how == how
+    assert MonitoredExecutor(StubExecutor(healthy(3))).attempt(plan_of(_Ends(error.__name__))).outcome == how
 
 
 @pytest.mark.parametrize("condition_fetches_view", [False, True])

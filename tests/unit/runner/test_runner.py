@@ -193,7 +193,7 @@ def test_failed_run_advice_starts_with_status_finding() -> None:
     with pytest.raises(StepFailed) as failed:
         run(executor, plan(Never()))
     (finding,) = diagnose(executor.view())
-    assert failed.value.todo.startswith(f"{finding.brief}; ")
+    assert failed.value.todo.startswith(f"{finding.one_line_fix}; ")
     assert failed.value.todo != DEFAULT_RESUME_ADVICE, "the finding replaces the general advice"
 
 

@@ -74,9 +74,9 @@ def test_session_monitors_and_records_whole_run() -> None:
         session = MonitoredExecutor(lab, plan=plan, recorder=recorder)
         attempt = session.attempt(plan)
         lab.sleep(5.0)
-        session.ended(attempt.how)
+        session.ended(attempt.outcome)
         assert recorder.view is lab.view(), "the recording includes the final view"
-        assert (attempt.how, attempt.error) == ("done", None)
+        assert (attempt.outcome, attempt.error) == ("done", None)
         assert session.acts >= 2, "there is a kick for each database"
         assert session.monitor.violations == []
-        assert session.lowest == {database.value: 0 for database in Database}
+        assert session.lowest_tolerance == {database.value: 0 for database in Database}

@@ -25,9 +25,9 @@ def clone(tmp_path, monkeypatch):
     (tmp_path / "fake_raft" / "server.py").write_text("TERM = 1\n")
     shutil.copytree(tmp_path / "fake_raft", folder / "fake_raft")
     (folder / "fake_raft" / f"server{EXTENSION_SUFFIXES[0]}").touch()
-    (folder / compiled.COMPLETE).touch()
+    (folder / compiled.COMPLETION_MARKER).touch()
     monkeypatch.setattr(compiled, "ROOT", tmp_path)
-    monkeypatch.setattr(compiled, "FOLDER", folder)
+    monkeypatch.setattr(compiled, "BUILD_DIRECTORY", folder)
     monkeypatch.setattr(compiled.Extensions, "folder", compiled.Extensions.folder)
     monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
     monkeypatch.setattr(os, "environ", {})
@@ -37,7 +37,7 @@ def clone(tmp_path, monkeypatch):
 @pytest.fixture
 def wheel(clone):
     """An installed compiled wheel with one source file and its extension module."""
-    shutil.rmtree(compiled.FOLDER)
+    shutil.rmtree(compiled.BUILD_DIRECTORY)
     folder = clone / compiled.WHEEL_FOLDER
     (folder / "fake_raft").mkdir(parents=True)
     (folder / "fake_raft" / f"server{EXTENSION_SUFFIXES[0]}").touch()
@@ -48,7 +48,7 @@ def wheel(clone):
 def is_used(*arguments):
     compiled.enable_for_command(arguments)
     used = compiled.Extensions in sys.meta_path
-    assert used == (os.environ.get(compiled.VARIABLE) == "1"), "workers must inherit the choice"
+    assert used == (os.environ.get(compiled.COMPILED_VARIABLE) == "1"), "workers must inherit the choice"
     return used
 
 
@@ -71,12 +71,12 @@ def test_changed_or_added_source_disables_extensions(clone, source):
 
 
 def test_incomplete_build_is_not_used(clone):
-    (compiled.FOLDER / compiled.COMPLETE).unlink()
+    (compiled.BUILD_DIRECTORY / compiled.COMPLETION_MARKER).unlink()
     assert not is_used("rehearse")
 
 
 def test_environment_variable_disables_extensions(clone):
-    os.environ[compiled.VARIABLE] = "0"
+    os.environ[compiled.COMPILED_VARIABLE] = "0"
     assert not is_used("rehearse")
 
 
@@ -116,7 +116,7 @@ def test_options_in_environment_select_plain_python(clone, variable):
     ("arguments", "expected"), [("rehearse ours:remove", True), ("apply", False), ("rehearse --backend kube", False)]
 )
 def test_environment_variable_enables_extensions_only_for_local_simulation(clone, arguments, expected):
-    os.environ[compiled.VARIABLE] = "1"
+    os.environ[compiled.COMPILED_VARIABLE] = "1"
     compiled.install()  # `import harness` does this before the command line is known.
     assert is_used(*arguments.split()) == expected
 

@@ -9,14 +9,14 @@ from collections.abc import Callable
 import pytest
 
 from harness.util import signals
-from harness.util.signals import Halted, StopFlag, breakable, stop_on_signals
+from harness.util.signals import Halted, StopFlag, allow_interruption, stop_on_signals
 
 StopTrigger = Callable[[StopFlag], None]
 
 
 @pytest.fixture(autouse=True)
 def _no_grace(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(signals, "GRACE", 0.001)
+    monkeypatch.setattr(signals, "GRACE_SECONDS", 0.001)
 
 
 def send_sigint(_stop: StopFlag) -> None:
@@ -34,7 +34,7 @@ def test_interruptible_work_is_stopped_by_signal_or_deadline(end: StopTrigger) -
         end(stop)
         assert stop()
         assert stop.signal_received == (end is send_sigint)
-        with pytest.raises(Halted), breakable():
+        with pytest.raises(Halted), allow_interruption():
             threading.Event().wait()
 
 
@@ -43,10 +43,10 @@ def test_deadline_lets_uninterruptible_work_finish_but_blocks_new_interruptible_
         stop.set_deadline(0.0)
         while not signals._interrupt_pending:
             threading.Event().wait(0.001)
-        with pytest.raises(Halted), breakable():
+        with pytest.raises(Halted), allow_interruption():
             raise AssertionError("the block must not start after the deadline")
         stop.set_deadline(None)
-        with breakable():
+        with allow_interruption():
             pass
 
 
@@ -62,7 +62,7 @@ def test_interrupted_work_runs_its_cleanup() -> None:
             removed.append("temporary files")
 
     with stop_on_signals() as stop:
-        with pytest.raises(Halted), breakable():
+        with pytest.raises(Halted), allow_interruption():
             work(stop)
         assert removed
 

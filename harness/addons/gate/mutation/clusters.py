@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import islice
 
-from harness.addons.gate.cluster_matrix import FIRST, FOLLOWER, NEW, PROFILES, ClusterVariant
+from harness.addons.gate.cluster_matrix import FIRST, FOLLOWER, NEW, VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.stages import READING_SECONDS
 from harness.addons.gate.subject import Subject
 from harness.cluster import ClusterView
@@ -31,12 +31,15 @@ OPERATOR_FAULTS = ("reset", "stale-view", "lost-answer", "operator-dies")
 MAX_TARGETED_RUNS = 45
 """The maximum number of targeted single-fault runs for a mutant on each cluster."""
 SEED = 7
-SIZES = {"guarded": {"remove": 3, "add": 3, "replace": 3}, "documented": {"remove": 5, "add": 3, "replace": 5}}
+MEMBER_COUNTS_BY_PROCEDURE = {
+    "guarded": {"remove": 3, "add": 3, "replace": 3},
+    "documented": {"remove": 5, "add": 3, "replace": 5},
+}
 """The initial member counts, by procedure and operation.
 
 The removal from the Kube-OVN documentation uses five members, because with three it fails even without a mutation.
 """
-PACES = {"guarded": 0.0}
+OPERATOR_DELAYS_BY_PROCEDURE = {"guarded": 0.0}
 """The operator's pause after each command in simulated seconds, by procedure.
 
 ovnswap's own procedure (``guarded``) needs no pause, because it runs its own checks. The procedure from the Kube-OVN
@@ -61,9 +64,13 @@ class MutantCluster:
 
 def default_mutant_case(subject: Subject) -> Case:
     """Return the default case, which targets a follower or, for an addition, a new node."""
-    size = subject.sizes[0] if subject.sizes else SIZES.get(subject.procedure, {}).get(subject.verb, 3)
-    shape = ClusterVariant(size, NEW if subject.verb == PlanVerb.ADD else FOLLOWER, False, PROFILES[0])
-    return subject.case(shape, SEED, PACES.get(subject.procedure, READING_SECONDS))
+    size = (
+        subject.member_counts[0]
+        if subject.member_counts
+        else MEMBER_COUNTS_BY_PROCEDURE.get(subject.procedure, {}).get(subject.verb, 3)
+    )
+    shape = ClusterVariant(size, NEW if subject.verb == PlanVerb.ADD else FOLLOWER, False, VERSION_PROFILES[0])
+    return subject.case(shape, SEED, OPERATOR_DELAYS_BY_PROCEDURE.get(subject.procedure, READING_SECONDS))
 
 
 def mutant_clusters(subject: Subject) -> tuple[MutantCluster, ...]:
@@ -79,9 +86,9 @@ def mutant_clusters(subject: Subject) -> tuple[MutantCluster, ...]:
         return default, _build_cluster(OLD_RELEASE_CLUSTER, replace(default.case, spec=spec))
     if subject.procedure != ProcedureName.GUARDED or subject.verb == PlanVerb.ADD:
         return (default,)
-    first = subject.case(ClusterVariant(default.case.spec.members, FIRST, True, PROFILES[0]), SEED)
+    first = subject.case(ClusterVariant(default.case.spec.members, FIRST, True, VERSION_PROFILES[0]), SEED)
     dead = subject.case(
-        ClusterVariant(default.case.spec.members + 1, FOLLOWER, False, PROFILES[0]), SEED, READING_SECONDS
+        ClusterVariant(default.case.spec.members + 1, FOLLOWER, False, VERSION_PROFILES[0]), SEED, READING_SECONDS
     )
     spec = replace(dead.spec, down=(dead.wanted.node,))
     return (
@@ -98,30 +105,30 @@ def _build_cluster(name: str, case: Case) -> MutantCluster:
         return MutantCluster(name, case, build_plan(case.wanted, view, lab.files), view)
 
 
-def translate_mutation(mutation: str, usual: Plan, plan: Plan) -> str:
-    """Return the mutation of ``plan`` that corresponds to ``mutation`` of the default cluster's plan, ``usual``.
+def translate_mutation(mutation: str, default_plan: Plan, plan: Plan) -> str:
+    """Return the mutation of ``plan`` that corresponds to ``mutation`` of the default cluster's plan, ``default_plan``.
 
     Steps are matched by key, or else by their order among the steps of the same type. Return "" if no step matches.
     """
     kind, _, key = mutation.partition(" ")
     if key in mutations.make_step_keys(plan):
         return mutation
-    step_type = type(usual.steps[mutations.make_step_keys(usual).index(key)])
+    step_type = type(default_plan.steps[mutations.make_step_keys(default_plan).index(key)])
     positions = [
-        [n for n, step in enumerate(candidate.steps) if type(step) is step_type] for candidate in (usual, plan)
+        [n for n, step in enumerate(candidate.steps) if type(step) is step_type] for candidate in (default_plan, plan)
     ]
     if len(positions[0]) != len(positions[1]):
         return ""
-    at = positions[1][positions[0].index(mutations.make_step_keys(usual).index(key))]
+    at = positions[1][positions[0].index(mutations.make_step_keys(default_plan).index(key))]
     return f"{kind} {mutations.make_step_keys(plan)[at]}"
 
 
-def apply_mutation(ground: MutantCluster, case: Case, mutation: str) -> Case:
+def apply_mutation(cluster: MutantCluster, case: Case, mutation: str) -> Case:
     """Return ``case`` with the mutation applied and its faults renumbered to stay at the same steps.
 
     A fault at a dropped step is injected before the next step.
     """
-    new_positions, hits = mutations.map_step_positions(ground.plan, mutation, ground.view), list[PlannedFault]()
+    new_positions, hits = mutations.map_step_positions(cluster.plan, mutation, cluster.view), list[PlannedFault]()
     last = max(span[-1] for span in new_positions if span)
     for hit in case.hits:
         if not 0 < hit.step <= len(new_positions):
@@ -145,31 +152,31 @@ def mutated_step_number(plan: Plan, mutation: str) -> int:
     return names.index(key) + 1
 
 
-def generate_mutant_cases(ground: MutantCluster, mutation: str) -> Iterator[Case]:
+def generate_mutant_cases(cluster: MutantCluster, mutation: str) -> Iterator[Case]:
     """Yield unmutated cases for a mutant: fault-free cases first, then faults that exercise the changed step."""
-    step = mutated_step_number(ground.plan, mutation)
-    if ground.name == DEFAULT_CLUSTER:
-        yield replace(ground.case, seed=None)
-    yield ground.case
+    step = mutated_step_number(cluster.plan, mutation)
+    if cluster.name == DEFAULT_CLUSTER:
+        yield replace(cluster.case, seed=None)
+    yield cluster.case
     # Some steps matter only in the following special cases.
-    kind, mutated = mutation.partition(" ")[0], ground.plan.steps[step - 1]
+    kind, mutated = mutation.partition(" ")[0], cluster.plan.steps[step - 1]
     if kind == "unchecked":
         # A second operator completes the whole procedure while the first one pauses.
         operator_faults = (PlannedFault(step, Position.BEFORE, name) for name in ("second-operator", "operator-pauses"))
-        yield _with_faults(ground, *operator_faults)
+        yield _with_faults(cluster, *operator_faults)
     if kind == "unchecked" and isinstance(mutated, Remove):
         # The second kick waits for unresponsive members only if quorum is at risk, which may require two of them.
-        staying = [node for node in _running_nodes(ground) if node != ground.case.wanted.node]
-        yield _with_faults(ground, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
+        staying = [node for node in _running_nodes(cluster) if node != cluster.case.wanted.node]
+        yield _with_faults(cluster, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
     if isinstance(mutated, AwaitClients) or (isinstance(mutated, SetEnv) and mutated.variable == "OVN_DB_IPS"):
-        yield _with_faults(ground, PlannedFault(step, Position.BEFORE, "helm"))
+        yield _with_faults(cluster, PlannedFault(step, Position.BEFORE, "helm"))
     if isinstance(mutated, ScaleIn) and step > PROBE_FAILURE_LEAD_STEPS:
         # Scaling removes a pod that is not Ready, even if its server is healthy.
-        for node in _running_nodes(ground):
+        for node in _running_nodes(cluster):
             yield _with_faults(
-                ground, PlannedFault(step - PROBE_FAILURE_LEAD_STEPS, Position.BEFORE, "says-unready", node)
+                cluster, PlannedFault(step - PROBE_FAILURE_LEAD_STEPS, Position.BEFORE, "says-unready", node)
             )
-    yield from islice(_targeted_cases(ground, step, mutation), MAX_TARGETED_RUNS)
+    yield from islice(_targeted_cases(cluster, step, mutation), MAX_TARGETED_RUNS)
 
 
 def _targeted_cases(cluster: MutantCluster, step: int, mutation: str) -> Iterator[Case]:

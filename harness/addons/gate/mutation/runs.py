@@ -31,22 +31,22 @@ class MutantResult:
     """The result of testing one mutant.
 
     Attributes:
-        how: How the mutant was killed, or that it survived or is equivalent.
-        by: The rule or failure that killed it, or the reason why it is equivalent.
+        outcome: How the mutant was killed, or that it survived or is equivalent.
+        reason: The rule or failure that killed it, or the reason why it is equivalent.
         case: The case that killed it, or else the default case. Faults use the original procedure's step numbers.
-        ground: The name of that case's cluster.
+        cluster_name: The name of that case's cluster.
     """
 
     mutation: str
-    how: str
-    by: str
+    outcome: str
+    reason: str
     runs: int
     case: Case
-    ground: str = DEFAULT_CLUSTER
+    cluster_name: str = DEFAULT_CLUSTER
 
     @property
     def killed(self) -> bool:
-        return self.how in (LINT, RUN, MONITOR)
+        return self.outcome in (LINT, RUN, MONITOR)
 
 
 CONFIRMATION_RUNS = 6
@@ -70,7 +70,7 @@ ClusterCase = tuple[MutantCluster, Case]
 def run_mutant(item: tuple[MutantClusters, str]) -> MutantResult:
     """Run a mutant's cases until one of them kills it."""
     result = run_first_pass(item)
-    return run_remaining_cases((item[0], result)) if result.how in (SURVIVED, EQUIVALENT) else result
+    return run_remaining_cases((item[0], result)) if result.outcome in (SURVIVED, EQUIVALENT) else result
 
 
 def run_first_pass(item: tuple[MutantClusters, str]) -> MutantResult:
@@ -99,7 +99,11 @@ def confirm_equivalence(item: tuple[MutantClusters, MutantResult]) -> MutantResu
     clusters, claimed = item
     runs = sample_runs(list(_generate_cases(clusters, claimed.mutation)), CONFIRMATION_RUNS)
     result = _evaluate_mutant(clusters, claimed.mutation, runs, claimed, compares=False)
-    return replace(result, how=EQUIVALENT, by=claimed.by) if result.how in (SURVIVED, EQUIVALENT) else result
+    return (
+        replace(result, outcome=EQUIVALENT, reason=claimed.reason)
+        if result.outcome in (SURVIVED, EQUIVALENT)
+        else result
+    )
 
 
 def _evaluate_mutant(
@@ -116,7 +120,7 @@ def _evaluate_mutant(
     the original procedure.
     """
     default, count = clusters[0], before.runs if before is not None else 0
-    is_equivalent = compares and mutation.startswith("twice ") and (before is None or before.how == EQUIVALENT)
+    is_equivalent = compares and mutation.startswith("twice ") and (before is None or before.outcome == EQUIVALENT)
     for cluster, base in runs:
         translated = translate_mutation(mutation, default.plan, cluster.plan)
         summary = single_run.run(apply_mutation(cluster, base, translated))
@@ -150,23 +154,23 @@ def _generate_cases(clusters: MutantClusters, mutation: str) -> Iterator[Cluster
     yield from ((cluster, case) for cluster, cluster_cases in remaining for case in cluster_cases)
 
 
-def sample_runs(runs: list[ClusterCase], some: int) -> list[ClusterCase]:
-    """Return up to ``some`` evenly spaced runs, including the first one, which is fault-free."""
-    return [runs[at * len(runs) // some] for at in range(some)] if some < len(runs) else runs
+def sample_runs(runs: list[ClusterCase], sample_size: int) -> list[ClusterCase]:
+    """Return up to ``sample_size`` evenly spaced runs, including the first one, which is fault-free."""
+    return [runs[at * len(runs) // sample_size] for at in range(sample_size)] if sample_size < len(runs) else runs
 
 
-def run_mutant_case(ground: MutantCluster, base: Case, mutation: str) -> tuple[str, str]:
+def run_mutant_case(cluster: MutantCluster, base: Case, mutation: str) -> tuple[str, str]:
     """Run the mutant in the case ``base`` and return the result of :func:`evaluate_mutant_run`."""
-    return evaluate_mutant_run(single_run.run(apply_mutation(ground, base, mutation)), base)
+    return evaluate_mutant_run(single_run.run(apply_mutation(cluster, base, mutation)), base)
 
 
-def is_reproducible(ground: MutantCluster, base: Case, mutation: str) -> bool:
+def is_reproducible(cluster: MutantCluster, base: Case, mutation: str) -> bool:
     """Return whether the mutant also fails the case ``base`` with other random seeds (:data:`MIN_RECURRENCES`)."""
     recurrences = 0
     for remaining, seed in zip(range(len(RECURRENCE_SEEDS), 0, -1), RECURRENCE_SEEDS, strict=True):
         if recurrences + remaining < MIN_RECURRENCES:
             return False
-        recurrences += bool(run_mutant_case(ground, replace(base, seed=seed), mutation)[0])
+        recurrences += bool(run_mutant_case(cluster, replace(base, seed=seed), mutation)[0])
         if recurrences == MIN_RECURRENCES:
             return True
     return False

@@ -35,7 +35,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.steps import CheckDirectory, CheckStatus, ClearFiles, ConfirmEnd, Label, Remove, SetEnv, Step
 from harness.procedures.steps.projection import explain_swappable
 from harness.rehearsal import worker_pool
-from harness.rehearsal.worker_pool import Halt
+from harness.rehearsal.worker_pool import StopPredicate
 
 T = TypeVar("T")
 
@@ -53,7 +53,7 @@ def explain_equivalence(plan: Plan, mutation: str, members: int) -> str:
     kind, _, key = mutation.partition(" ")
     at = mutations.make_step_keys(plan).index(key)
     step = plan.steps[at]
-    if kind == mutations.LATER:
+    if kind == mutations.SWAP_WITH_NEXT:
         return explain_swappable(step, plan.steps[at + 1])
     if kind == "twice" and type(step).satisfied is not Step.satisfied:
         return "the repeated step is skipped, because its first execution has already reached the desired state"
@@ -90,63 +90,66 @@ class MutationScore:
     """The mutation score of a subject.
 
     Attributes:
-        there_are: The total number of mutants.
-        fates: The results of the mutants that were tested.
-        cut: Whether the time ran out or testing was stopped.
-        few: Whether too few mutants were tested for the score to be meaningful.
+        total_mutants: The total number of mutants.
+        results: The results of the mutants that were tested.
+        is_incomplete: Whether the time ran out or testing was stopped.
+        has_too_few_mutants: Whether too few mutants were tested for the score to be meaningful.
     """
 
     label: str
-    there_are: int
-    fates: tuple[MutantResult, ...]
-    cut: bool = False
-    few: bool = False
+    total_mutants: int
+    results: tuple[MutantResult, ...]
+    is_incomplete: bool = False
+    has_too_few_mutants: bool = False
 
     def count(self, *hows: str) -> int:
-        return sum(result.how in hows for result in self.fates)
+        return sum(result.outcome in hows for result in self.results)
 
     @property
     def percent(self) -> float:
         """The percentage of non-equivalent mutants that were killed."""
-        real = len(self.fates) - self.count(EQUIVALENT)
+        real = len(self.results) - self.count(EQUIVALENT)
         return 100.0 * self.count(LINT, RUN, MONITOR) / real if real else 100.0
 
 
 def evaluate_mutants(
-    where: tuple[MutantCluster, ...], jobs: int = 1, some: int | None = None, halt: Halt = worker_pool.never
+    clusters: tuple[MutantCluster, ...],
+    jobs: int = 1,
+    sample_size: int | None = None,
+    should_stop: StopPredicate = worker_pool.never,
 ) -> Iterator[MutantResult]:
-    """Yield results for all mutants on the clusters ``where``, or for ``some`` evenly spaced mutants.
+    """Yield results for all mutants on the clusters ``clusters``, or for ``sample_size`` evenly spaced mutants.
 
-    The slowest work comes last, so that ``halt`` can skip it. A mutant can be yielded twice. If it survives its first
-    few test cases, it is yielded again after the remaining ones. If it is presumed equivalent to the original
+    The slowest work comes last, so that ``should_stop`` can skip it. A mutant can be yielded twice. If it survives its
+    first few test cases, it is yielded again after the remaining ones. If it is presumed equivalent to the original
     procedure, it is yielded immediately, and again after test runs have checked that.
     """
-    default = where[0]
+    default = clusters[0]
     pending: list[tuple[tuple[MutantCluster, ...], str]] = []
     claims: list[tuple[tuple[MutantCluster, ...], MutantResult]] = []
-    for mutation in sample_mutants([*mutations.list_mutations(default.plan, default.view)], some):
+    for mutation in sample_mutants([*mutations.list_mutations(default.plan, default.view)], sample_size):
         result = evaluate_without_running(default, mutation)
         if result is None:
-            pending.append((where, mutation))
+            pending.append((clusters, mutation))
             continue
-        claims += [(where, result)] if result.how == EQUIVALENT else []
+        claims += [(clusters, result)] if result.outcome == EQUIVALENT else []
         yield result
     survivors = []
-    for result in worker_pool.ordered_map(run_first_pass, pending, jobs, halt=halt):
-        survivors += [(where, result)] if result.how in (SURVIVED, EQUIVALENT) else []
+    for result in worker_pool.ordered_map(run_first_pass, pending, jobs, should_stop=should_stop):
+        survivors += [(clusters, result)] if result.outcome in (SURVIVED, EQUIVALENT) else []
         yield result
-    yield from worker_pool.ordered_map(confirm_equivalence, claims, jobs, halt=halt)
-    yield from worker_pool.ordered_map(run_remaining_cases, survivors, jobs, halt=halt)
+    yield from worker_pool.ordered_map(confirm_equivalence, claims, jobs, should_stop=should_stop)
+    yield from worker_pool.ordered_map(run_remaining_cases, survivors, jobs, should_stop=should_stop)
 
 
-def evaluate_without_running(usual: MutantCluster, mutation: str) -> MutantResult | None:
+def evaluate_without_running(default_cluster: MutantCluster, mutation: str) -> MutantResult | None:
     """Return a result if lint kills the mutant or it is known to be equivalent. Return None if it must be run."""
-    view = usual.view
-    plan = replace(usual.plan, exported_steps=usual.plan.steps)
+    view = default_cluster.view
+    plan = replace(default_cluster.plan, exported_steps=default_cluster.plan.steps)
     mutant = mutations.unwrap_steps(mutations.apply_mutation(plan, mutation, view))
     before, after = (_count_findings(variant, view) for variant in (plan, mutant))
     new_rules = [rule for rule in after if after[rule] > before[rule]]
-    mutant_case = replace(usual.case, mutation=mutation)
+    mutant_case = replace(default_cluster.case, mutation=mutation)
     if new_rules:
         return MutantResult(mutation, LINT, ", ".join(sorted(new_rules)), 0, mutant_case)
     reason = explain_equivalence(plan, mutation, len(view.labelled()))
@@ -174,51 +177,51 @@ MutantProgressCallback = Callable[[tuple[MutantResult, ...], int], None]
 def score_plan_mutants(
     subject: Subject,
     settings: GateSettings,
-    stopped: Halt = worker_pool.never,
-    tell: MutantProgressCallback = lambda _found, _of: None,
+    stopped: StopPredicate = worker_pool.never,
+    on_progress: MutantProgressCallback = lambda _found, _of: None,
 ) -> MutationScore:
     """Test a subject's mutants within the time budget and return the score."""
     clusters = mutant_clusters(subject)
     total = sum(1 for _ in mutations.list_mutations(clusters[0].plan, clusters[0].view))
-    is_expired = partial(replace(settings, stopped=stopped).is_expired, settings.clock())
+    is_expired = partial(replace(settings, should_stop=stopped).is_expired, settings.clock())
     return collect_score(
         subject.label,
         evaluate_mutants(clusters, settings.jobs, settings.runs, is_expired),
         total,
         settings,
         is_expired,
-        tell,
+        on_progress,
     )
 
 
 def collect_score(
     label: str,
-    fates: Iterable[MutantResult],
-    there_are: int,
+    results: Iterable[MutantResult],
+    total_mutants: int,
     settings: GateSettings,
-    over: Halt,
-    tell: MutantProgressCallback,
+    should_stop: StopPredicate,
+    on_progress: MutantProgressCallback,
 ) -> MutationScore:
-    """Compute a mutation score from the mutant results ``fates``, stopping early if ``over`` returns true.
+    """Compute a mutation score from the mutant results ``results``, stopping early if ``should_stop`` returns true.
 
-    If a mutant has several results, the last one is used. ``there_are`` is the total number of mutants.
+    If a mutant has several results, the last one is used. ``total_mutants`` is the total number of mutants.
     """
     latest = dict[str, MutantResult]()
-    for result in fates:
+    for result in results:
         latest[result.mutation] = result
-        tell(tuple(latest.values()), there_are)
-        if over():
+        on_progress(tuple(latest.values()), total_mutants)
+        if should_stop():
             break
-    stopped_early, requested = over(), min(settings.runs or there_are, there_are)
+    stopped_early, requested = should_stop(), min(settings.runs or total_mutants, total_mutants)
     return MutationScore(
         label,
-        there_are,
+        total_mutants,
         tuple(latest.values()),
         stopped_early,
         stopped_early and 100 * len(latest) < MIN_SCORE_PERCENT * requested,
     )
 
 
-def sample_mutants(mutants: Sequence[T], some: int | None) -> Sequence[T]:
-    """Return up to ``some`` evenly spaced mutants, or all of them if ``some`` is None."""
-    return mutants[:: max(1, len(mutants) // some)][:some] if some else mutants
+def sample_mutants(mutants: Sequence[T], sample_size: int | None) -> Sequence[T]:
+    """Return up to ``sample_size`` evenly spaced mutants, or all of them if ``sample_size`` is None."""
+    return mutants[:: max(1, len(mutants) // sample_size)][:sample_size] if sample_size else mutants

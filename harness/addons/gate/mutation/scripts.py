@@ -27,18 +27,18 @@ NO_OP_STATEMENTS = {"bash": ":", "sh": ":", "python3": "pass"}
 SYNTAX_ERROR = re.compile(r"(?i)syntax *error|unexpected|missing separator")
 
 
-def generate_script_mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, bytes]]:
+def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
     """Yield two named mutants for each of ``lines``: one drops the line, and one swaps it with the next line."""
     source_lines = data.decode(errors="replace").splitlines(keepends=True)
     for at in lines:
         line, after = source_lines[at - 1], source_lines[at : at + 1]
-        empty = re.sub(r"\S.*", nothing, line) if nothing else ""
+        empty = re.sub(r"\S.*", no_op, line) if no_op else ""
         for kind, changed in (("drop", [empty, *after]), ("later", [*after, line])):
             yield f"{kind} line {at}", "".join([*source_lines[: at - 1], *changed, *source_lines[at + 1 :]]).encode()
 
 
 def score_script_mutants(
-    subject: Subject, settings: GateSettings, tell: MutantProgressCallback, notify: Notify = discard
+    subject: Subject, settings: GateSettings, on_progress: MutantProgressCallback, notify: Notify = discard
 ) -> MutationScore:
     """Score mutants of the lines that change the cluster, within the time budget.
 
@@ -64,7 +64,7 @@ def score_script_mutants(
     outcomes = ordered_map(
         partial(_evaluate_mutant, subject, case), sample_mutants(pending, settings.runs), settings.jobs, is_expired
     )
-    return collect_score(subject.label, outcomes, len(pending), settings, is_expired, tell)
+    return collect_score(subject.label, outcomes, len(pending), settings, is_expired, on_progress)
 
 
 def _evaluate_mutant(subject: Subject, case: Case, mutant: tuple[str, bytes]) -> MutantResult:

@@ -36,33 +36,39 @@ MAX_MESSAGE_LENGTH = 4000
 """The number of characters that GitHub shows in an annotation. The job summary has the full text."""
 
 
-def format_annotations(all_found: Sequence[GateResult]) -> Iterator[str]:
+def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
     """Yield workflow commands for each subject's causes and worst failure, and then for the other findings.
 
     The order matters, because GitHub shows only ten annotations of a step.
     """
-    for result in all_found:
+    for result in results:
         yield from (_finding_annotation(result, cause) for cause in result.root_cause_findings)
-        for failure in result.stories[:1]:
-            events = [keep_tags(line.strip(), line) for line in event_log_lines(failure.shortest)][:-1]
+        for failure in result.failures[:1]:
+            events = [keep_tags(line.strip(), line) for line in event_log_lines(failure.shortest_run)][:-1]
             first = next((at for at, line in enumerate(events) if has_tag(line, *Outage)), len(events) - 1)
-            more = len(result.stories) - 1
+            more = len(result.failures) - 1
             lines = [format_failure_headline(failure), *events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]]
             lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
             lines += [
-                f"replay: {format_replay_command(result, failure.shortest.case)}",
+                f"replay: {format_replay_command(result, failure.shortest_run.case)}",
                 *filter(None, [failure.lab_nodes]),
             ]
             message = "\n".join(lines)[:MAX_MESSAGE_LENGTH]
             yield _annotation(
                 "error", result, failure.line or result.subject.line, failure.verdict.value, message, failure.file
             )
-        if (result.worse or result.slow) and not result.stories:
-            title = f"worse than {result.base}" if result.worse else "write stall"
-            yield _annotation("error", result, result.subject.line, title, "\n".join(result.worse or [result.slow]))
-        if result.only_read:
+        if (result.regressions or result.long_stall_description) and not result.failures:
+            title = f"worse than {result.baseline_name}" if result.regressions else "write stall"
+            yield _annotation(
+                "error",
+                result,
+                result.subject.line,
+                title,
+                "\n".join(result.regressions or [result.long_stall_description]),
+            )
+        if result.not_run_reason:
             yield _annotation("notice", result, result.subject.line, "only analyzed, not run", format_not_run(result))
-    for result in all_found:
+    for result in results:
         yield from (
             _finding_annotation(result, finding)
             for finding in result.findings
@@ -98,26 +104,28 @@ def _escape_property(text: str) -> str:
     return _escape_message(text).replace(":", "%3A").replace(",", "%2C")
 
 
-def format_job_summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
-    """Return the job summary as Markdown of at most ``room`` bytes. ``programs`` holds report lines to append."""
+def format_job_summary(
+    results: Sequence[GateResult], max_size: int = SUMMARY_LIMIT, programs: Sequence[str] = ()
+) -> str:
+    """Return the job summary as Markdown of at most ``max_size`` bytes. ``programs`` holds report lines to append."""
     lines = ["## ovnswap gate", ""]
     lines += ["| subject | verdict | runs | pass rate | write stall | fault tolerance | quorum |"]
     lines += ["|---|---|---|---|---|---|---|"]
-    for result in all_found:
+    for result in results:
         cells = [_escape_cell(result.subject.label), f"**{format_verdict(result.verdict)}**", str(result.runs)]
-        cells += format_metrics(result.figures)
+        cells += format_metrics(result.metrics)
         lines += [f"| {' | '.join(cells)} |"]
-    lines += [line for result in all_found for line in ("", *_format_section(result))]
+    lines += [line for result in results for line in ("", *_format_section(result))]
     text = "\n".join([*lines, *(_code_block(programs) if programs else ())]) + "\n"
     data = text.encode()
-    if len(data) <= room:
+    if len(data) <= max_size:
         return text
-    kept = data[: max(room - len(TRUNCATION_NOTE.encode()), 0)].decode(errors="ignore")
+    kept = data[: max(max_size - len(TRUNCATION_NOTE.encode()), 0)].decode(errors="ignore")
     kept = kept.rpartition("\n")[0]
     if kept.count("```") % 2:
         fence = "\n```"
         kept = kept[: -len(fence)].rpartition("\n")[0] + fence
-    return (kept + TRUNCATION_NOTE) if len((kept + TRUNCATION_NOTE).encode()) <= room else ""
+    return (kept + TRUNCATION_NOTE) if len((kept + TRUNCATION_NOTE).encode()) <= max_size else ""
 
 
 def _format_section(result: GateResult) -> Iterator[str]:
@@ -126,10 +134,10 @@ def _format_section(result: GateResult) -> Iterator[str]:
         f"- line {cause.line}: `{cause.rule}`: {_escape_cell(cause.seen)}" for cause in result.root_cause_findings
     )
     yield from (f"- {_escape_cell(clean(reason))}" for reason in result.reasons)
-    if result.base_figures is not None:
-        yield f"- baseline ({_escape_cell(result.base)}): {format_metrics_line(result.base_figures)}"
-    if result.partial:
-        yield f"- stopped early: {_escape_cell(result.partial)}"
+    if result.baseline_metrics is not None:
+        yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
+    if result.incomplete_reason:
+        yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:
@@ -137,14 +145,18 @@ def _format_section(result: GateResult) -> Iterator[str]:
                 f"| {finding.line} | `{finding.rule}` | {finding.level} | "
                 f"{_escape_cell(finding.seen)} | {_escape_cell(finding.fix)} |"
             )
-    for failure in result.stories[:MAX_SHOWN_FAILURES]:
+    for failure in result.failures[:MAX_SHOWN_FAILURES]:
         yield from (
             "",
             f"<details><summary>{escape(format_failure_headline(failure), quote=False)}</summary>",
             "",
-            f"On {failure.shape.description}:",
+            f"On {failure.variant.description}:",
         )
-        yield from (*_code_block([*event_log_lines(failure.shortest), *format_real_replay(failure)]), "", "</details>")
+        yield from (
+            *_code_block([*event_log_lines(failure.shortest_run), *format_real_replay(failure)]),
+            "",
+            "</details>",
+        )
     yield from ("", f"verdict: {format_verdict(result.verdict)}")
 
 

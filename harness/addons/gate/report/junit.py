@@ -16,10 +16,10 @@ _ILLEGAL_XML_CHARACTERS = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
 """Characters that are replaced to keep the output valid XML 1.0."""
 
 
-def format_junit(all_found: Sequence[GateResult], programs: Mapping[str, str] = MappingProxyType({})) -> str:
+def format_junit(results: Sequence[GateResult], programs: Mapping[str, str] = MappingProxyType({})) -> str:
     """Return the JUnit XML report. ``programs`` maps each program that ran to its failure text, or "" if it passed."""
     root = ElementTree.Element("testsuites", name="ovnswap gate")
-    for result in all_found:
+    for result in results:
         root.append(_build_suite(result))
     for name, failure_text in programs.items():
         counts = {"tests": "1", "failures": str(int(bool(failure_text))), "errors": "0", "skipped": "0"}
@@ -40,15 +40,23 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
     )
     cases = [_build_case(result, "lint", count_noun(len(result.errors), "error") if result.errors else "", text, 0.0)]
     for stage in result.stages:
-        failures = [failure for failure in result.stories if stage.name in failure.stages]
+        failures = [failure for failure in result.failures if stage.name in failure.stages]
         text = "\n\n".join(_failure_text(result, failure) for failure in failures)
-        message = f"{stage.bad} of {count_noun(stage.tried, 'run')} failed"
-        cases.append(_build_case(result, f"{stage.name}: {stage.words}", message if failures else "", text, stage.cpu))
-        if not stage.tried:
-            ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")
-    if result.base:
+        message = f"{stage.failed_runs} of {count_noun(stage.total_runs, 'run')} failed"
         cases.append(
-            _build_case(result, f"no worse than {result.base}", "; ".join(result.worse), "\n".join(result.worse), 0.0)
+            _build_case(result, f"{stage.name}: {stage.words}", message if failures else "", text, stage.cpu_seconds)
+        )
+        if not stage.total_runs:
+            ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")
+    if result.baseline_name:
+        cases.append(
+            _build_case(
+                result,
+                f"no worse than {result.baseline_name}",
+                "; ".join(result.regressions),
+                "\n".join(result.regressions),
+                0.0,
+            )
         )
     failed = sum(case.find("failure") is not None for case in cases)
     skipped = sum(case.find("skipped") is not None for case in cases)
@@ -64,7 +72,12 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
 def _failure_text(result: GateResult, failure: FailureMode) -> str:
     heading = f"{format_location(result, failure.line, failure.file)}: {format_failure_headline(failure)}"
     return "\n".join(
-        [heading, f"on {failure.shape.description}:", *event_log_lines(failure.shortest), *format_real_replay(failure)]
+        [
+            heading,
+            f"on {failure.variant.description}:",
+            *event_log_lines(failure.shortest_run),
+            *format_real_replay(failure),
+        ]
     )
 
 

@@ -18,33 +18,35 @@ def format_mutation_scores(scores: Sequence[MutationScore]) -> list[str]:
 
 
 def _format_score(score: MutationScore) -> Iterator[str]:
-    tested = len(score.fates)
-    partial = f", {tested} tested" if tested < score.there_are else ""
-    yield f"mutants:    {score.there_are} for {score.label}{partial}"
+    tested = len(score.results)
+    partial = f", {tested} tested" if tested < score.total_mutants else ""
+    yield f"mutants:    {score.total_mutants} for {score.label}{partial}"
     yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs, {score.count(MONITOR)} by the monitor"
     killed_by: dict[str, list[MutantResult]] = {}  # Keyed by rule, invariant or outcome.
-    for result in (candidate for candidate in score.fates if candidate.killed):
+    for result in (candidate for candidate in score.results if candidate.killed):
         killed_by.setdefault(
-            f"{result.how}: {result.by if result.how == LINT else result.by.split(':')[0]}", []
+            f"{result.outcome}: {result.reason if result.outcome == LINT else result.reason.split(':')[0]}", []
         ).append(result)
     for method, results in sorted(killed_by.items(), key=lambda pair: (-len(pair[1]), pair[0])):
         max_runs = max(result.runs for result in results)
         yield f"  {len(results):>3} {method}, for example {clean(results[0].mutation)}" + (
             f" (killed within {count_noun(max_runs, 'run')})" if max_runs else ""
         )
-    claimed = sum(result.how == EQUIVALENT and not result.runs for result in score.fates)
+    claimed = sum(result.outcome == EQUIVALENT and not result.runs for result in score.results)
     yield f"equivalent: {score.count(EQUIVALENT)}" + (f" ({claimed} not confirmed by a run)" if claimed else "")
-    for reason, count in Counter(result.by for result in score.fates if result.how == EQUIVALENT).most_common():
+    for reason, count in Counter(
+        result.reason for result in score.results if result.outcome == EQUIVALENT
+    ).most_common():
         yield f"  {count:>3} {reason}"
     yield f"survived:   {score.count(SURVIVED)}"
     yield from (
         f"      {clean(result.mutation)} (survived {count_noun(result.runs, 'run')})"
-        for result in score.fates
-        if result.how == SURVIVED
+        for result in score.results
+        if result.outcome == SURVIVED
     )
-    if score.cut:
+    if score.is_incomplete:
         yield "stopped:    some runs were skipped. To complete them, pass --time-budget all"
-    if score.few:
+    if score.has_too_few_mutants:
         yield f"score:      inconclusive: only {count_noun(tested, 'mutant')} tested. Raise --time-budget"
         return
     non_equivalent = tested - score.count(EQUIVALENT)
@@ -63,14 +65,14 @@ def mutants_data(scores: Sequence[MutationScore]) -> dict[str, Any]:
         "subjects": [
             {
                 "subject": score.label,
-                "mutants": score.there_are,
-                "tried": len(score.fates),
+                "mutants": score.total_mutants,
+                "tried": len(score.results),
                 "percent": round(score.percent, 2),
-                "inconclusive": score.few,
+                "inconclusive": score.has_too_few_mutants,
                 "counts": {method: score.count(method) for method in (LINT, RUN, MONITOR, EQUIVALENT, SURVIVED)},
                 "fates": [
-                    {"mutation": result.mutation, "how": result.how, "by": result.by, "runs": result.runs}
-                    for result in score.fates
+                    {"mutation": result.mutation, "how": result.outcome, "by": result.reason, "runs": result.runs}
+                    for result in score.results
                 ],
             }
             for score in scores

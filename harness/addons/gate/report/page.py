@@ -25,49 +25,52 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
 
-def gate_page(all_found: Sequence[GateResult]) -> Page:
+def gate_page(results: Sequence[GateResult]) -> Page:
     """Build the HTML report. If a displayed failure has no timeline yet, rerun its shortest case to record one."""
     lines = [
-        format_replay_command(result, failure.shortest.case) for result in all_found for failure in result.stories[:1]
+        format_replay_command(result, failure.shortest_run.case)
+        for result in results
+        for failure in result.failures[:1]
     ]
-    several = len(all_found) > 1
+    several = len(results) > 1
     notes, runs = [], []
-    for result in all_found:
+    for result in results:
         label = f"{result.subject.label}: " if several else ""
-        if len(result.stories) > MAX_SHOWN_FAILURES:
+        if len(result.failures) > MAX_SHOWN_FAILURES:
             notes.append(
-                f"{label}See gate.json for {count_noun(len(result.stories) - MAX_SHOWN_FAILURES, 'more failure mode')}."
+                f"{label}See gate.json for "
+                f"{count_noun(len(result.failures) - MAX_SHOWN_FAILURES, 'more failure mode')}."
             )
-        if result.partial:
-            notes.append(f"{label}The gate stopped early: {result.partial}")
-        for failure in result.stories[:MAX_SHOWN_FAILURES]:
+        if result.incomplete_reason:
+            notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
+        for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(
                 result.subject.file and failure.line
             )
-            title = f"{label}{line}{failure.verdict.value}: {format_violation(failure.shortest.reasons[0])}"
+            title = f"{label}{line}{failure.verdict.value}: {format_violation(failure.shortest_run.reasons[0])}"
             runs.append(
                 ReportRun(
                     title,
                     _failure_timelines(result, failure),
-                    "; ".join(filter(None, (format_frequency(failure), failure.lab_nodes, failure.replayed))),
+                    "; ".join(filter(None, (format_frequency(failure), failure.lab_nodes, failure.replay_skip_reason))),
                 )
             )
-    stage_results = [(result.subject.label, stage) for result in all_found for stage in result.stages]
+    stage_results = [(result.subject.label, stage) for result in results for stage in result.stages]
     rows = [
-        (name, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no")
+        (name, f"{s.name}: {s.words}", str(s.total_runs), str(s.failed_runs), "yes" if s.is_complete else "no")
         for name, s in stage_results
     ]
-    failed_rows = frozenset(number for number, (_, stage) in enumerate(stage_results) if stage.bad)
+    failed_rows = frozenset(number for number, (_, stage) in enumerate(stage_results) if stage.failed_runs)
     heads = ("subject", "stage", "runs", "failed", "complete")
     first = 0 if several else 1  # Omit the first column if there is only one subject.
     stages = Table("Stages", heads[first:], tuple(row[first:] for row in rows), failed_rows)
     return Page(
-        title="gate: " + ", ".join(result.subject.label for result in all_found),
-        verdict=format_verdict(overall_verdict(all_found)),
-        summary="; ".join((f"{f.subject.label}: " if several else "") + summarize_verdict(f) for f in all_found),
-        facts=tuple(_summary_fields(all_found)),
+        title="gate: " + ", ".join(result.subject.label for result in results),
+        verdict=format_verdict(overall_verdict(results)),
+        summary="; ".join((f"{f.subject.label}: " if several else "") + summarize_verdict(f) for f in results),
+        facts=tuple(_summary_fields(results)),
         replay=tuple(line for line in lines if line),
-        tables=tuple(table for table in (_findings_table(all_found, first), stages) if table.rows),
+        tables=tuple(table for table in (_findings_table(results, first), stages) if table.rows),
         runs=tuple(runs),
         notes=tuple(notes),
     )
@@ -78,10 +81,10 @@ def _failure_timelines(result: GateResult, failure: FailureMode) -> tuple[Displa
 
     The replay is marked as failed only if it confirms the simulated failure.
     """
-    case = failure.shortest.case
-    recording = failure.played or single_run.run_recorded(case)[1]
+    case = failure.shortest_run.case
+    recording = failure.simulated_recording or single_run.run_recorded(case)[1]
     simulated = DisplayedRecording(
-        recording, failure.shape.description, format_replay_command(result, case), (failure.verdict.value, "wrong")
+        recording, failure.variant.description, format_replay_command(result, case), (failure.verdict.value, "wrong")
     )
     if failure.recording is None:
         return (simulated,)
@@ -96,20 +99,23 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
         if not result.runs:
             return
         yield "plan digest", result.digest
-        yield "clusters", str(len(result.shapes))
-        yield "runs that passed", f"{result.figures.survived:.1f} %"
-        yield "longest write stall", f"{max_over_clusters(result.figures.stall):.0f} s"
-        yield "longest time without quorum", f"{max_over_clusters(result.figures.without):.0f} s"
-        yield "longest time with no failure tolerated", f"{max_over_clusters(result.figures.at_zero):.0f} s"
+        yield "clusters", str(len(result.variants))
+        yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
+        yield "longest write stall", f"{max_over_clusters(result.metrics.stall_seconds):.0f} s"
+        yield "longest time without quorum", f"{max_over_clusters(result.metrics.quorum_loss_seconds):.0f} s"
+        yield (
+            "longest time with no failure tolerated",
+            f"{max_over_clusters(result.metrics.zero_tolerance_seconds):.0f} s",
+        )
     else:
         for result in results:
             yield (
                 result.subject.label,
-                f"{format_verdict(result.verdict)}; plan {result.digest}; {format_metrics_line(result.figures)}",
+                f"{format_verdict(result.verdict)}; plan {result.digest}; {format_metrics_line(result.metrics)}",
             )
     for result in results:
-        if result.base_figures is not None:
-            yield f"baseline: {result.base}", format_metrics_line(result.base_figures)
+        if result.baseline_metrics is not None:
+            yield f"baseline: {result.baseline_name}", format_metrics_line(result.baseline_metrics)
 
 
 def _findings_table(results: Sequence[GateResult], first: int) -> Table:

@@ -28,12 +28,12 @@ MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
 
 
-def format_gate_report(all_found: Sequence[GateResult], *, details: bool = True) -> list[str]:
+def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -> list[str]:
     """Return the report lines with each subject's verdict, suggested next command and failures.
 
     ``details`` adds the event logs and the statistics of each stage.
     """
-    lines = [line for result in all_found for line in [*_format_subject(result, details=details), ""]]
+    lines = [line for result in results for line in [*_format_subject(result, details=details), ""]]
     more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
     return [*lines[:-1], *more]
 
@@ -43,15 +43,15 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if result.errors and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
         yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *arguments])}"
-    elif result.stories:
-        yield f"next: {format_replay_command(result, result.stories[0].shortest.case)}"
+    elif result.failures:
+        yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
     yield ""
     yield from (_finding_line(result, cause, details=details) for cause in result.root_cause_findings)
-    for failure in result.stories[:MAX_SHOWN_FAILURES]:
+    for failure in result.failures[:MAX_SHOWN_FAILURES]:
         yield from _failure_lines(result, failure, details=details)
-    if len(result.stories) > MAX_SHOWN_FAILURES:
+    if len(result.failures) > MAX_SHOWN_FAILURES:
         yield (
-            f"{count_noun(len(result.stories) - MAX_SHOWN_FAILURES, 'more failure mode')} not shown. "
+            f"{count_noun(len(result.failures) - MAX_SHOWN_FAILURES, 'more failure mode')} not shown. "
             "Use -o json to list all of them"
         )
     for finding in result.findings:
@@ -64,27 +64,32 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if result.refused and result.verdict == INCONCLUSIVE:
         yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
     if result.runs:
-        yield f"metrics: {format_metrics_line(result.figures)}"
-    if result.base_figures is not None:
-        yield f"baseline: {format_metrics_line(result.base_figures)} ({result.base})"
-    if result.only_read:
+        yield f"metrics: {format_metrics_line(result.metrics)}"
+    if result.baseline_metrics is not None:
+        yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({result.baseline_name})"
+    if result.not_run_reason:
         yield format_not_run(result)
     if result.way:
         yield f"method: {clean(format_execution_method(result.way))}"
     if not result.stages:
         return
-    stop_reason = f"; {result.partial}" if result.partial else ""
-    yield f"tested: {count_noun(result.runs, 'run')} on {count_noun(len(result.shapes), 'cluster')}{stop_reason}"
+    stop_reason = f"; {result.incomplete_reason}" if result.incomplete_reason else ""
+    yield f"tested: {count_noun(result.runs, 'run')} on {count_noun(len(result.variants), 'cluster')}{stop_reason}"
     if not details:
         return
     yield "the file was run without conversion to a plan" if result.way else f"plan: {result.digest}"
-    yield from (f"skipped {shape.description}: {clean(reason)}" for shape, reason in result.unfit[:MAX_SHOWN_FAILURES])
+    yield from (
+        f"skipped {shape.description}: {clean(reason)}"
+        for shape, reason in result.skipped_variants[:MAX_SHOWN_FAILURES]
+    )
     for stage in result.stages:
-        more = "" if stage.whole else " (a sample)"
-        void = f", {stage.void} in which the fault had no effect" if stage.void else ""
-        yield f"{stage.name}: {count_noun(stage.tried, 'run')} {stage.words}{more}: {stage.bad} failed{void}"
-    for failure in result.tolerated[:MAX_SHOWN_FAILURES]:
-        why = failure.excuse or "a run with two faults is allowed to need manual repair"
+        more = "" if stage.is_complete else " (a sample)"
+        void = f", {stage.ineffective_runs} in which the fault had no effect" if stage.ineffective_runs else ""
+        yield (
+            f"{stage.name}: {count_noun(stage.total_runs, 'run')} {stage.words}{more}: {stage.failed_runs} failed{void}"
+        )
+    for failure in result.tolerated_failures[:MAX_SHOWN_FAILURES]:
+        why = failure.exemption_reason or "a run with two faults is allowed to need manual repair"
         yield (
             f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}: "
             f"{clean(failure.words)} ({why})"
@@ -94,12 +99,12 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
 def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -> Iterator[str]:
     yield f"{format_location(result, failure.line, failure.file)}: {format_failure_headline(failure)}"
     if details:
-        example, node = result.subject.example, failure.shortest.case.wanted.node
-        other = example.node if example is not None and example.named and example.node != node else ""
+        example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
+        other = example.node if example is not None and example.has_named_target and example.node != node else ""
         substitution = other and f", with {node} instead of {other}"
-        yield f"  shortest failing run, on {failure.shape.description}{substitution}:"
-        yield from (f"    {line}" for line in event_log_lines(failure.shortest))
-        yield f"  replay: {format_replay_command(result, failure.shortest.case)}"
+        yield f"  shortest failing run, on {failure.variant.description}{substitution}:"
+        yield from (f"    {line}" for line in event_log_lines(failure.shortest_run))
+        yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
         if failure.lab_nodes:
             yield f"  note: {failure.lab_nodes}"
     yield from islice(format_real_replay(failure), None if details else 1)
@@ -111,14 +116,14 @@ def _finding_line(result: GateResult, finding: LintFinding, *, details: bool) ->
     return f"{location}: {finding.level}: {finding.rule}: {clean(finding.seen)}{advice}"
 
 
-def format_not_run(found: GateResult) -> str:
+def format_not_run(result: GateResult) -> str:
     """Return the line that explains why a program was linted but not run."""
-    name = clean(found.subject.file)
-    return f"only analyzed, not run: {name}: {clean(found.only_read).removeprefix(f'{name} ')}"
+    name = clean(result.subject.file)
+    return f"only analyzed, not run: {name}: {clean(result.not_run_reason).removeprefix(f'{name} ')}"
 
 
-def verdict_line(found: GateResult) -> str:
-    return f"verdict: {format_verdict(found.verdict)}: {found.subject.label}: {summarize_verdict(found)}"
+def verdict_line(result: GateResult) -> str:
+    return f"verdict: {format_verdict(result.verdict)}: {result.subject.label}: {summarize_verdict(result)}"
 
 
 def format_verdict(verdict: str) -> str:
@@ -126,67 +131,73 @@ def format_verdict(verdict: str) -> str:
     return "inconclusive" if verdict == INCONCLUSIVE else verdict
 
 
-def summarize_verdict(found: GateResult) -> str:
+def summarize_verdict(result: GateResult) -> str:
     """Summarize the reasons for the verdict in one line, including the number of failed runs."""
-    failed = sum(failure.count for failure in found.stories)
+    failed = sum(failure.count for failure in result.failures)
     failed_without_fault = (
-        sum(stage.bad for stage in found.stages if stage.name in ("calm", "schedules")) if failed else 0
+        sum(stage.failed_runs for stage in result.stages if stage.name in ("calm", "schedules")) if failed else 0
     )
-    parts = [f"{failed or 'none'} of {count_noun(found.runs, 'run')} failed" if found.runs else "not run"]
-    parts[0] = "no changes on a healthy cluster" if found.is_idle else parts[0]
+    parts = [f"{failed or 'none'} of {count_noun(result.runs, 'run')} failed" if result.runs else "not run"]
+    parts[0] = "no changes on a healthy cluster" if result.is_idle else parts[0]
     parts[0] += f", {failed_without_fault} of them without an injected fault" if failed_without_fault else ""
-    parts += [found.inconclusive_reason] if found.verdict == INCONCLUSIVE else []
-    if found.verdict == PASSED:
-        tested, cells = found.coverage
-        is_partial = found.coverage_level == LESS
+    parts += [result.inconclusive_reason] if result.verdict == INCONCLUSIVE else []
+    if result.verdict == PASSED:
+        tested, cells = result.coverage
+        is_partial = result.coverage_level == LESS
         counts = f" ({tested:,} of {cells:,} combinations)" if is_partial and cells else ""
         parts.append(f"{'not ' * is_partial}every fault type was tested at every step{counts}")
-    rules = list(dict.fromkeys(finding.rule for finding in found.errors))
-    parts += [found.slow] if found.slow else []
-    parts += [*found.worse, *([f"lint reported {', '.join(rules)}"] if rules else [])]
+    rules = list(dict.fromkeys(finding.rule for finding in result.errors))
+    parts += [result.long_stall_description] if result.long_stall_description else []
+    parts += [*result.regressions, *([f"lint reported {', '.join(rules)}"] if rules else [])]
     return "; ".join(map(clean, parts))
 
 
-def format_metrics_line(figures: GateMetrics) -> str:
+def format_metrics_line(metrics: GateMetrics) -> str:
     """Return the metrics as one sentence."""
-    return ", ".join(format_metrics(figures))
+    return ", ".join(format_metrics(metrics))
 
 
 def format_metrics(metrics: GateMetrics) -> list[str]:
     """Return the pass rate, the longest stall, the time without fault tolerance and the time without quorum."""
     return [
-        f"{metrics.survived:.1f} % of runs passed",
-        f"longest write stall {max_over_clusters(metrics.stall):.0f} s",
-        f"no fault tolerance for {max_over_clusters(metrics.at_zero):.0f} s",
-        f"no quorum for {max_over_clusters(metrics.without):.0f} s",
+        f"{metrics.pass_percent:.1f} % of runs passed",
+        f"longest write stall {max_over_clusters(metrics.stall_seconds):.0f} s",
+        f"no fault tolerance for {max_over_clusters(metrics.zero_tolerance_seconds):.0f} s",
+        f"no quorum for {max_over_clusters(metrics.quorum_loss_seconds):.0f} s",
     ]
 
 
-def max_over_clusters(by_shape: Any) -> float:
+def max_over_clusters(values_by_variant: Any) -> float:
     """Return the largest value across all cluster variants."""
-    return max(by_shape.values(), default=0.0)
+    return max(values_by_variant.values(), default=0.0)
 
 
-def format_location(found: GateResult, line: int, file: str = "") -> str:
+def format_location(result: GateResult, line: int, file: str = "") -> str:
     """Return ``FILE:LINE`` for a line of the tested runbook, or of another ``file`` that the runbook calls.
 
     For a procedure that has no file, return its display name.
     """
-    return f"{file or found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
+    return (
+        f"{file or result.subject.file}:{line or result.subject.line}" if result.subject.file else result.subject.label
+    )
 
 
-def format_failure_headline(story: FailureMode) -> str:
+def format_failure_headline(failure: FailureMode) -> str:
     """Describe a group of failed runs in one line, including how often and where the failure occurs."""
-    reason = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(story.shortest.reasons[0]))
-    only = f"; occurs only with Kube-OVN {story.release} (use --kube-ovn to test your release)" if story.release else ""
-    return f"{story.verdict.value}: {reason}; {format_frequency(story)}{only}"
+    reason = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(failure.shortest_run.reasons[0]))
+    only = (
+        f"; occurs only with Kube-OVN {failure.release} (use --kube-ovn to test your release)"
+        if failure.release
+        else ""
+    )
+    return f"{failure.verdict.value}: {reason}; {format_frequency(failure)}{only}"
 
 
-def format_frequency(story: FailureMode) -> str:
+def format_frequency(failure: FailureMode) -> str:
     """Format the number of runs and clusters with this failure, and the stages in which it occurred."""
-    runs = count_noun(story.count, "run")
-    where = f" on {story.shapes} clusters" if story.shapes > 1 else ""
-    return f"{runs}{where} (stage{'s' * (len(story.stages) > 1)}: {', '.join(story.stages)})"
+    runs = count_noun(failure.count, "run")
+    where = f" on {failure.variant_count} clusters" if failure.variant_count > 1 else ""
+    return f"{runs}{where} (stage{'s' * (len(failure.stages) > 1)}: {', '.join(failure.stages)})"
 
 
 def replay_result(failure: FailureMode) -> str:
@@ -198,18 +209,18 @@ def replay_result(failure: FailureMode) -> str:
     )
 
 
-def format_real_replay(story: FailureMode) -> Iterator[str]:
+def format_real_replay(failure: FailureMode) -> Iterator[str]:
     """Yield the result of the replay on real servers, followed by its event log."""
-    if story.real is not None:
-        yield f"  on real servers: {replay_result(story)}"
-        yield from (f"    {line}" for line in event_log_lines(story.real))
-    elif story.replayed:
-        yield f"  {story.replayed}"
+    if failure.real_server_run is not None:
+        yield f"  on real servers: {replay_result(failure)}"
+        yield from (f"    {line}" for line in event_log_lines(failure.real_server_run))
+    elif failure.replay_skip_reason:
+        yield f"  {failure.replay_skip_reason}"
 
 
-def format_replay_command(found: GateResult, case: Case) -> str:
+def format_replay_command(result: GateResult, case: Case) -> str:
     """Return the command that replays ``case``."""
-    return replay_command(case, _replay_arguments(found, case))
+    return replay_command(case, _replay_arguments(result, case))
 
 
 def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
@@ -223,26 +234,31 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         return ReplayArguments(subject(case))
     uses_own_cluster = bool(case.spec.nodes) or (False if node else None)
     return ReplayArguments(
-        tested.file, tested.froms, node=node, verb=verb, own=uses_own_cluster, arguments=tested.arguments
+        tested.file,
+        tested.cluster_files,
+        node=node,
+        verb=verb,
+        uses_original_cluster=uses_own_cluster,
+        arguments=tested.arguments,
     )
 
 
-def gate_data(all_found: Sequence[GateResult]) -> dict[str, Any]:
+def gate_data(results: Sequence[GateResult]) -> dict[str, Any]:
     return {
         "apiVersion": API_VERSION,
         "kind": "Gate",
-        "verdict": overall_verdict(all_found),
+        "verdict": overall_verdict(results),
         "thresholds": {
             "survivedLessPercent": MAX_PASS_RATE_DROP,
             "stallMoreSeconds": MAX_STALL_INCREASE,
             "toleranceZeroMoreSeconds": MAX_ZERO_TOLERANCE_INCREASE,
         },
-        "subjects": [_subject_data(result) for result in all_found],
+        "subjects": [_subject_data(result) for result in results],
     }
 
 
-def overall_verdict(all_found: Sequence[GateResult]) -> str:
-    verdicts = {result.verdict for result in all_found}
+def overall_verdict(results: Sequence[GateResult]) -> str:
+    verdicts = {result.verdict for result in results}
     return "failed" if "failed" in verdicts else "nothing" if "nothing" in verdicts else "passed"
 
 
@@ -254,42 +270,46 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "planDigest": result.digest,
         "verdict": result.verdict,
         "way": result.way or None,
-        "notRun": result.only_read or None,
+        "notRun": result.not_run_reason or None,
         "refused": [asdict(command) for command in result.refused],
         "reasons": list(result.reasons),
-        "partial": result.partial or None,
+        "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
         "seconds": round(result.seconds, 1),
-        "shapes": [str(shape) for shape in result.shapes],
-        "unfit": [{"shape": str(shape), "reason": reason} for shape, reason in result.unfit],
+        "shapes": [str(shape) for shape in result.variants],
+        "unfit": [{"shape": str(shape), "reason": reason} for shape, reason in result.skipped_variants],
         "stages": [
             {
                 "name": stage.name,
-                "tried": stage.tried,
-                "bad": stage.bad,
-                "withoutEffect": stage.void,
-                "whole": stage.whole,
-                "cpuSeconds": round(stage.cpu, 2),
+                "tried": stage.total_runs,
+                "bad": stage.failed_runs,
+                "withoutEffect": stage.ineffective_runs,
+                "whole": stage.is_complete,
+                "cpuSeconds": round(stage.cpu_seconds, 2),
             }
             for stage in result.stages
         ],
-        "figures": _metrics_data(result.figures),
-        "against": {"subject": result.base, "figures": _metrics_data(result.base_figures), "worse": list(result.worse)}
-        if result.base_figures is not None
+        "figures": _metrics_data(result.metrics),
+        "against": {
+            "subject": result.baseline_name,
+            "figures": _metrics_data(result.baseline_metrics),
+            "worse": list(result.regressions),
+        }
+        if result.baseline_metrics is not None
         else None,
         "findings": [asdict(finding) for finding in result.findings],
-        "stories": [_failure_data(result, failure) for failure in result.stories],
-        "tolerated": [_failure_data(result, failure) for failure in result.tolerated],
+        "stories": [_failure_data(result, failure) for failure in result.failures],
+        "tolerated": [_failure_data(result, failure) for failure in result.tolerated_failures],
     }
 
 
 def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
     return {
-        "survivedPercent": round(metrics.survived, 2),
-        "longestStallSeconds": dict(metrics.stall),
-        "secondsToleratingNothing": dict(metrics.at_zero),
-        "secondsWithoutMajority": dict(metrics.without),
-        "lowestTolerance": metrics.lowest,
+        "survivedPercent": round(metrics.pass_percent, 2),
+        "longestStallSeconds": dict(metrics.stall_seconds),
+        "secondsToleratingNothing": dict(metrics.zero_tolerance_seconds),
+        "secondsWithoutMajority": dict(metrics.quorum_loss_seconds),
+        "lowestTolerance": metrics.lowest_tolerance,
     }
 
 
@@ -299,26 +319,26 @@ def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
         "what": failure.words,
         "count": failure.count,
         "stages": list(failure.stages),
-        "shapes": failure.shapes,
-        "shape": cluster_variant_data(failure.shape),
+        "shapes": failure.variant_count,
+        "shape": cluster_variant_data(failure.variant),
         "file": failure.file or result.subject.file or None,
         "line": failure.line or None,
-        "excuse": failure.excuse or None,
-        **summary_data(failure.shortest, _replay_arguments(result, failure.shortest.case)),
-        "onRealServers": summary_data(failure.real, _replay_arguments(result, failure.real.case))
-        if failure.real is not None
-        else failure.replayed or None,
+        "excuse": failure.exemption_reason or None,
+        **summary_data(failure.shortest_run, _replay_arguments(result, failure.shortest_run.case)),
+        "onRealServers": summary_data(failure.real_server_run, _replay_arguments(result, failure.real_server_run.case))
+        if failure.real_server_run is not None
+        else failure.replay_skip_reason or None,
         "confirmedOnRealServers": failure.is_confirmed,
     }
 
 
-def cluster_variant_data(shape: ClusterVariant) -> dict[str, Any]:
+def cluster_variant_data(variant: ClusterVariant) -> dict[str, Any]:
     return {
-        "members": shape.members,
-        "part": shape.part,
-        "anotherLeads": shape.moved,
-        "asIn": shape.like or None,
-        "kubernetes": ".".join(map(str, shape.versions.kubernetes)),
-        "kubeOvn": shape.versions.kube_ovn,
-        "ovs": shape.versions.ovs,
+        "members": variant.members,
+        "part": variant.target_role,
+        "anotherLeads": variant.has_moved_leader,
+        "asIn": variant.known_failure or None,
+        "kubernetes": ".".join(map(str, variant.versions.kubernetes)),
+        "kubeOvn": variant.versions.kube_ovn,
+        "ovs": variant.versions.ovs,
     }

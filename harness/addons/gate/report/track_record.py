@@ -11,7 +11,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.rehearsal.corpus import PROCEDURES, CorpusEntry
 
 COMMAND = "make track-record"
-HAZARDS = range(1, 39)
+HAZARD_NUMBERS = range(1, 39)
 """The numbers of the known hazards, which are mistakes that a procedure can make."""
 FAILING_OUTCOMES = {"stuck", "unsafe"}
 
@@ -27,7 +27,7 @@ _HAZARD_PATTERN = re.compile(r"hazard (?P<number>\d+)")
 def page(entries: Sequence[CorpusEntry], reproduced: object = None) -> str:
     """Return the document as Markdown. ``reproduced`` is ignored, and exists for backward compatibility."""
     replayable = [entry for entry in entries if entry.replays]
-    replayable.sort(key=lambda entry: (min(hazard_numbers(entry), default=len(HAZARDS) + 1), entry.name))
+    replayable.sort(key=lambda entry: (min(hazard_numbers(entry), default=len(HAZARD_NUMBERS) + 1), entry.name))
     rows, not_survived = [], []
     for entry in replayable:
         numbers = hazard_numbers(entry)
@@ -39,21 +39,24 @@ def page(entries: Sequence[CorpusEntry], reproduced: object = None) -> str:
         ]
         cells += [", ".join(rule_ids) or "-", *(format_outcomes(entry, name) for name in PROCEDURES)]
         rows.append(f"| {' | '.join(cells)} |")
-        for attempt in (attempt for replay in entry.replays for attempt in replay.tries):
-            if attempt.procedure == ProcedureName.GUARDED and FAILING_OUTCOMES & set(attempt.ends):
+        for attempt in (attempt for replay in entry.replays for attempt in replay.procedure_replays):
+            if attempt.procedure == ProcedureName.GUARDED and FAILING_OUTCOMES & set(attempt.expected_outcomes):
                 not_survived.append(
-                    f"- {entry.title} ({', '.join(map(str, attempt.case.hits))}: {' or '.join(attempt.ends)})."
+                    f"- {entry.title} ({', '.join(map(str, attempt.case.hits))}: "
+                    f"{' or '.join(attempt.expected_outcomes)})."
                 )
     on_servers = sum("ovsdb" in entry.backends() for entry in replayable)
     not_shown = (
-        f"| {entry.title} | {_format_sources(entry)} | {entry.why} |" for entry in entries if not entry.replays
+        f"| {entry.title} | {_format_sources(entry)} | {entry.not_replayed_reason} |"
+        for entry in entries
+        if not entry.replays
     )
     return TEMPLATE.format(
         all=len(entries),
         shown=len(replayable),
         ovsdb=on_servers,
         command=COMMAND,
-        hazards=len(HAZARDS),
+        hazards=len(HAZARD_NUMBERS),
         rows="\n".join(rows),
         not_survived="\n".join(not_survived),
         not_shown="\n".join(not_shown),
@@ -72,8 +75,10 @@ def rules_for_hazard(number: int) -> list[str]:
 
 def format_outcomes(entry: CorpusEntry, procedure: str) -> str:
     """Format the possible outcomes of ``procedure`` in the entry's rehearsals, or return "-" if there are none."""
-    attempts = [attempt for replay in entry.replays for attempt in replay.tries if attempt.procedure == procedure]
-    return "; ".join(dict.fromkeys(" or ".join(attempt.ends) for attempt in attempts)) or "-"
+    attempts = [
+        attempt for replay in entry.replays for attempt in replay.procedure_replays if attempt.procedure == procedure
+    ]
+    return "; ".join(dict.fromkeys(" or ".join(attempt.expected_outcomes) for attempt in attempts)) or "-"
 
 
 def _format_sources(entry: CorpusEntry) -> str:

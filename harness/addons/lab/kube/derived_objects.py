@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from fake_kube.cluster import Cluster
-from fake_kube.deployment import REVISION
+from fake_kube.deployment import REVISION_ANNOTATION
 from fake_kube.objects import (
     HASH_LABEL,
     REVISION_LABEL,
@@ -17,7 +17,7 @@ from fake_kube.objects import (
 )
 from harness.addons.lab.clock import LabClock
 
-LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class DerivedObjects:
@@ -46,7 +46,7 @@ class DerivedObjects:
                 "max-replicas": replicaset.maximum,
                 "revision": replicaset.revision,
             }
-            prefix, owner = REVISION.rpartition("/")[0], self._kube.deployments.get(replicaset.deployment)
+            prefix, owner = REVISION_ANNOTATION.rpartition("/")[0], self._kube.deployments.get(replicaset.deployment)
             meta = self._build_metadata("ReplicaSet", replicaset.name, replicaset.created, labels) | {"generation": 1}
             selector, wait = {"matchLabels": labels}, 0.0
             if owner is not None:
@@ -55,7 +55,9 @@ class DerivedObjects:
                 if owner.template_hash == replicaset.template_hash:
                     self._annotations[replicaset.uid] = owner.item["metadata"].get("annotations") or {}
             copied = {
-                key: text for key, text in self._annotations.get(replicaset.uid, {}).items() if key != LAST_APPLIED
+                key: text
+                for key, text in self._annotations.get(replicaset.uid, {}).items()
+                if key != LAST_APPLIED_ANNOTATION
             }
             meta["annotations"] = copied | {f"{prefix}/{name}": str(number) for name, number in annotations.items()}
             counts = {"fullyLabeledReplicas": len(pods), "readyReplicas": sum(pod.ready for pod in pods)}
@@ -76,7 +78,7 @@ class DerivedObjects:
                 "status": {"replicas": len(pods), **{name: number for name, number in counts.items() if number}},
             }
 
-    def revisions(self) -> Iterator[Object]:
+    def controller_revisions(self) -> Iterator[Object]:
         """Yield the ControllerRevisions that ``rollout history`` and ``rollout undo`` read for DaemonSets.
 
         A restored template becomes the newest revision.

@@ -12,7 +12,7 @@ from fake_kube import budgets, resources, templates
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object, format_timestamp, parse_timestamp, uid
 from fake_kube.resources import Resource
-from fake_kube.store import Key, WatchEvent, key_of
+from fake_kube.store import ObjectKey, WatchEvent, key_of
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube import schemas
 from harness.addons.lab.kube import services as network
@@ -24,7 +24,7 @@ _TIMESTAMP_FIELDS = (
     *("creationTimestamp", "deletionTimestamp", "finishedAt", "firstTimestamp", "lastHeartbeatTime", "lastTimestamp"),
     *("completionTime", "lastTransitionTime", "lastUpdateTime", "startTime", "startedAt", "time"),
 )
-_KINDS_WITH_HISTORY = (resources.REPLICASETS, resources.REVISIONS)
+_KINDS_WITH_HISTORY = (resources.REPLICASETS, resources.CONTROLLER_REVISIONS)
 """Resources that store earlier workload templates. They are regenerated after every change, so no revision is missed.
 """
 _MICROSECOND_TIMESTAMP_LENGTH = len("2026-01-01T00:00:00.000000Z")
@@ -62,12 +62,12 @@ class LabObjects:
             meta = {"uid": uid(*key_of(item)), "creationTimestamp": format_timestamp(0.0)}
             self._store.put({**item, "metadata": item["metadata"] | meta})
         self._notified_version = self._store.version
-        self._client_view_cache: dict[Key, tuple[Object, Object]] = {}
+        self._client_view_cache: dict[ObjectKey, tuple[Object, Object]] = {}
         derived = DerivedObjects(cluster.kube, times)
         self._generators: dict[Resource, Callable[[], Iterable[Object]]] = {
             resources.REPLICASETS: derived.replicasets,
-            resources.REVISIONS: derived.revisions,
-            resources.SLICES: partial(network.slices, cluster.kube),
+            resources.CONTROLLER_REVISIONS: derived.controller_revisions,
+            resources.ENDPOINT_SLICES: partial(network.endpoint_slices, cluster.kube),
             resources.ENDPOINTS: partial(network.endpoints, cluster.kube),
             self._store.resources["ServiceAccount"]: partial(derived.per_namespace, "ServiceAccount", "default"),
             self._store.resources["ConfigMap"]: partial(
@@ -76,7 +76,7 @@ class LabObjects:
             resources.LEASES: derived.leases,
             resources.EVENTS: Events(cluster.kube).objects,
         }
-        self._generated: dict[Resource, dict[Key, Object]] = {resource: {} for resource in self._generators}
+        self._generated: dict[Resource, dict[ObjectKey, Object]] = {resource: {} for resource in self._generators}
         self._protected_namespaces = [key_of(item) for item in self._store.list(resources.NAMESPACES.kind)]
         """The initial namespaces, which cannot be deleted."""
         times.tick_callbacks.append(lambda: self.refresh(self.watched) if self.watched else None)
@@ -89,14 +89,14 @@ class LabObjects:
     @property
     def resources(self) -> Collection[Resource]:
         """All resources that are currently served, including custom resources."""
-        definitions = self._store.list(resources.DEFINITIONS.kind)
+        definitions = self._store.list(resources.CUSTOM_RESOURCE_DEFINITIONS.kind)
         versions = [(definition, version) for definition in definitions for version in definition["spec"]["versions"]]
         others = [
             resources.resource_from_crd(definition, version)
             for definition, version in versions
             if version["served"] > version["storage"]
         ]
-        return [*self._store.resources.values(), resources.NEWER_EVENTS, *others]
+        return [*self._store.resources.values(), resources.EVENTS_V1, *others]
 
     # -- reads --------------------------------------------------------------------------------------------------------
 
@@ -115,7 +115,7 @@ class LabObjects:
             for key in previous:
                 if key not in current and (gone := self._store.find(*key)) is not None:
                     self._store.remove(gone)
-        for budget in self._store.list(resources.BUDGETS.kind):
+        for budget in self._store.list(resources.POD_DISRUPTION_BUDGETS.kind):
             seen = {"observedGeneration": budget["metadata"]["generation"]}
             before, status = budget.get("status", {}), budgets.budget_status(self._kube, budget) | seen
             if not status.items() <= before.items():
@@ -191,9 +191,9 @@ class LabObjects:
         log = self._store.log
         if len(log) == log.maxlen and version < log[0].version - 1:
             raise Refusal(410, "Expired", f"too old resource version: {version} ({log[0].version})")
-        return self._store.since(version)
+        return self._store.events_since(version)
 
-    def objects_at(self, resource: Resource, version: int) -> dict[Key, Object]:
+    def objects_at(self, resource: Resource, version: int) -> dict[ObjectKey, Object]:
         """Return the objects as of a resource version that has not expired."""
         items = {key_of(item): item for item in self._store.list(resource.kind)}
         for change in reversed([entry for entry in self.changes_since(version) if entry.item["kind"] == resource.kind]):
@@ -207,9 +207,9 @@ class LabObjects:
         """Return an object. Raise :class:`Refusal` (404) if it is not found."""
         return self.to_client_view(self._store.get(resource.kind, namespace, name))
 
-    def definition(self, resource: Resource) -> Object | None:
+    def find_crd_version(self, resource: Resource) -> Object | None:
         """Return the CustomResourceDefinition's version entry for ``resource``, or None for a built-in resource."""
-        definition = self._store.find(resources.DEFINITIONS.kind, "", resource.full_name)
+        definition = self._store.find(resources.CUSTOM_RESOURCE_DEFINITIONS.kind, "", resource.full_name)
         return definition and next(
             version for version in definition["spec"]["versions"] if version["name"] == resource.version
         )
@@ -247,6 +247,6 @@ class LabObjects:
     def _after_change(self, item: Object, *, dry: bool = False, **_how: Any) -> Object:
         if not dry and "ownerReferences" in item["metadata"] and item["kind"] != "Pod":
             self.refresh()  # Garbage collection needs the current owners.
-            self._store.collect(item)
+            self._store.collect_if_orphaned(item)
         self.refresh([*_KINDS_WITH_HISTORY, *self.watched])
         return self.to_client_view(item)

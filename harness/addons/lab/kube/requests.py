@@ -18,18 +18,18 @@ from fake_kube import ownership, patches, resources, selectors
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
-from fake_kube.store import POLICIES, Key, WatchEvent, key_of
+from fake_kube.store import FINALIZERS_BY_DELETION_POLICY, ObjectKey, WatchEvent, key_of
 from harness.addons.lab.kube import jsonpath, schemas, tables
 from harness.addons.lab.kube.objects import LabObjects
 
 APPLY, JSON_PATCH = "application/apply-patch+yaml", "application/json-patch+json"
 TABLE, METADATA = "as=Table", "as=PartialObjectMetadata"
-BOOKMARK = "k8s.io/initial-events-end"
+INITIAL_EVENTS_END_ANNOTATION = "k8s.io/initial-events-end"
 WATCH_TIMEOUT = 3600.0
 """The default timeout of a watch, in seconds."""
 
 
-FIELDS = {
+SELECTABLE_FIELDS = {
     "Event": (
         *(f"involvedObject.{name}" for name in ("apiVersion", "fieldPath", "kind", "name", "namespace", "uid")),
         *("involvedObject.resourceVersion", "reason", "reportingComponent", "source", "type"),
@@ -50,7 +50,11 @@ FIELDS = {
 }
 """The selectable fields of each kind, in addition to name and namespace (Kubernetes documentation, "Field Selectors").
 """
-OPTIONS = {"dryRun": ["All"], "fieldValidation": ["Ignore", "Strict", "Warn"], "propagationPolicy": [*POLICIES]}
+ALLOWED_OPTION_VALUES = {
+    "dryRun": ["All"],
+    "fieldValidation": ["Ignore", "Strict", "Warn"],
+    "propagationPolicy": [*FINALIZERS_BY_DELETION_POLICY],
+}
 _KINDS_RETURNED_ON_DELETE = (
     "PersistentVolume",
     "PersistentVolumeClaim",
@@ -77,10 +81,10 @@ class RequestTarget(NamedTuple):
     @property
     def path(self) -> str:
         scope = f"namespaces/{self.namespace}" * self.resource.namespaced
-        return "/".join(filter(None, (self.resource.root, scope, self.resource.name, self.name, self.part)))
+        return "/".join(filter(None, (self.resource.url_prefix, scope, self.resource.name, self.name, self.part)))
 
 
-def parse_target(path: str, known: Collection[Resource] = resources.RESOURCES) -> RequestTarget:
+def parse_target(path: str, served_resources: Collection[Resource] = resources.RESOURCES) -> RequestTarget:
     """Parse a path under /api or /apis. Raise :class:`Refusal` for an unknown resource (404) or subresource."""
     segments = [word for word in path.split("/") if word]
     group, version, rest = (
@@ -89,7 +93,7 @@ def parse_target(path: str, known: Collection[Resource] = resources.RESOURCES) -
     namespace = ""
     if len(rest) > 2 and rest[0] == "namespaces" and rest[2] not in ("status", "finalize"):
         namespace, rest = rest[1], rest[2:]
-    resource = resources.find_resource(known, group, version, rest[0]) if rest else None
+    resource = resources.find_resource(served_resources, group, version, rest[0]) if rest else None
     name, part = [*rest[1:], "", ""][:2]
     if (
         resource is not None
@@ -108,7 +112,7 @@ def _invalid_options(kind: str, *reasons: str) -> Refusal:
 
 
 def _check_options(kind: str, options: Mapping[str, Any]) -> None:
-    for name, allowed in OPTIONS.items():
+    for name, allowed in ALLOWED_OPTION_VALUES.items():
         if options.get(name) and options[name] not in (*allowed, allowed):
             supported = ", ".join(map(json.dumps, allowed))
             raise _invalid_options(
@@ -135,8 +139,8 @@ class ResponseOptions:
 
     query: Mapping[str, str]
     accept: str
-    agent: str
-    chosen: Callable[[Object], bool]
+    user_agent: str
+    matches_selectors: Callable[[Object], bool]
     admit: Callable[[Object], None] = lambda _item: None
     """An admission check that raises :class:`Refusal` if the client may not write the object."""
     warnings: list[str] = field(default_factory=list)
@@ -159,12 +163,12 @@ class ResponseOptions:
         return ResponseOptions(query, accept, agent, lambda item: labels(item) and fields(item))
 
     @property
-    def manager(self) -> str:
+    def field_manager(self) -> str:
         """The field manager that is recorded for a change."""
-        return self.query.get("fieldManager") or self.agent
+        return self.query.get("fieldManager") or self.user_agent
 
     @property
-    def dry(self) -> bool:
+    def is_dry_run(self) -> bool:
         return self.query.get("dryRun") == "All"
 
     def is_true(self, name: str) -> bool:
@@ -175,14 +179,14 @@ class ResponseOptions:
 class RecordedRequest:
     """A log entry for a request that changed the cluster or ran a command.
 
-    ``at`` is the time in simulated seconds. ``by`` is the kubectl subcommand or the client's name. ``typed`` is the
-    script command that caused the request. ``lines`` is its call stack, innermost first, and ``files`` holds the file
-    of each line. If ``files`` is empty, the lines are in the main script.
+    ``at`` is the time in simulated seconds. ``client_name`` is the kubectl subcommand or the client's name. ``typed``
+    is the script command that caused the request. ``lines`` is its call stack, innermost first, and ``files`` holds the
+    file of each line. If ``files`` is empty, the lines are in the main script.
     """
 
     at: float
     what: str
-    by: str
+    client_name: str
     number: int = 0
     """The sequence number of the change, starting at 1, or 0 for a read-only command."""
     typed: str = ""
@@ -206,17 +210,18 @@ class RequestHandlers:
 
     # -- response formats ---------------------------------------------------------------------------------------------
 
-    def format_object(self, resource: Resource, item: Object, wanted: ResponseOptions) -> Object:
-        if TABLE in wanted.accept:
-            return self._build_table(resource, [item], wanted)
-        return tables.metadata(item) if METADATA in wanted.accept else resource.from_storage_version(item)
+    def format_object(self, resource: Resource, item: Object, options: ResponseOptions) -> Object:
+        if TABLE in options.accept:
+            return self._build_table(resource, [item], options)
+        return tables.metadata(item) if METADATA in options.accept else resource.from_storage_version(item)
 
     def unknown_field(self, resource: Resource, query: Mapping[str, str]) -> str:
         """Return the first unsupported field in the field selector, or "" if all fields are supported."""
         custom = [
-            entry["jsonPath"][1:] for entry in (self._objects.definition(resource) or {}).get("selectableFields", ())
+            entry["jsonPath"][1:]
+            for entry in (self._objects.find_crd_version(resource) or {}).get("selectableFields", ())
         ]
-        supported = ("metadata.name", "metadata.namespace", *FIELDS.get(resource.kind, custom))
+        supported = ("metadata.name", "metadata.namespace", *SELECTABLE_FIELDS.get(resource.kind, custom))
         requested = re.findall(r"(?:^|,)([^,!=]+)", query.get("fieldSelector", ""))
         return next((name for name in requested if name not in supported and not resource.renamed), "")
 
@@ -226,12 +231,12 @@ class RequestHandlers:
             version = items[0]["metadata"]["resourceVersion"]
         include_object = options.query.get("includeObject") == "Object"
         now = self._objects.clock.now()
-        columns = tables.columns(resource.kind, self._objects.definition(resource))
-        return tables.table(columns, items, now, version=version, whole=include_object)
+        columns = tables.columns(resource.kind, self._objects.find_crd_version(resource))
+        return tables.build_table(columns, items, now, version=version, whole=include_object)
 
-    def list_objects(self, about: RequestTarget, wanted: ResponseOptions) -> Object:
+    def list_objects(self, request_target: RequestTarget, options: ResponseOptions) -> Object:
         """List all objects or one page of them. Every page uses the resource version of the first page."""
-        query, version = wanted.query, self._objects.version
+        query, version = options.query, self._objects.version
         requested = query.get("resourceVersion") or "0"
         if int(requested) > version:
             cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
@@ -247,73 +252,84 @@ class RequestHandlers:
                 version, start = map(int, base64.urlsafe_b64decode(query["continue"]).split())
             except ValueError as error:
                 raise answers.bad_request(f"invalid continue token: continue key is not valid: {error}") from None
-        items = [*filter(wanted.chosen, self._objects.list_objects(about.resource, about.namespace, version))][start:]
+        items = [
+            *filter(
+                options.matches_selectors,
+                self._objects.list_objects(request_target.resource, request_target.namespace, version),
+            )
+        ][start:]
         meta: Object = {"resourceVersion": str(version)}
         limit = int(query.get("limit") or 0) if query.get("resourceVersion") != "0" else 0
         if 0 < limit < len(items):
             meta["continue"] = base64.urlsafe_b64encode(f"{version} {start + limit}".encode()).decode()
             meta["remainingItemCount"], items = len(items) - limit, items[:limit]
-        if TABLE in wanted.accept:
-            return self._build_table(about.resource, items, wanted) | {"metadata": meta}
-        return self._build_list(about.resource, items, wanted) | {"metadata": meta}
+        if TABLE in options.accept:
+            return self._build_table(request_target.resource, items, options) | {"metadata": meta}
+        return self._build_list(request_target.resource, items, options) | {"metadata": meta}
 
     def _build_list(self, resource: Resource, items: list[Object], options: ResponseOptions) -> Object:
         formatted = [self.format_object(resource, item, options) for item in items]
         if METADATA in options.accept:
             return {"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "items": formatted}
-        if self._objects.definition(resource) is None:
+        if self._objects.find_crd_version(resource) is None:
             formatted = [
                 {key: value for key, value in item.items() if key not in ("apiVersion", "kind")} for item in formatted
             ]
-        return {"kind": f"{resource.kind}List", "apiVersion": resource.api, "metadata": {}, "items": formatted}
+        return {"kind": f"{resource.kind}List", "apiVersion": resource.api_version, "metadata": {}, "items": formatted}
 
     # -- changes ----------------------------------------------------------------------------------------------------
 
-    def exists(self, about: RequestTarget) -> bool:
+    def exists(self, request_target: RequestTarget) -> bool:
         try:
-            return bool(self._objects.get(about.resource, about.namespace, about.name))
+            return bool(self._objects.get(request_target.resource, request_target.namespace, request_target.name))
         except Refusal:
             return False
 
-    def create(self, about: RequestTarget, body: Any, wanted: ResponseOptions, applied: Object | None = None) -> Object:
-        _check_options("Create", wanted.query)
-        if _object_metadata(about, body).get("resourceVersion") and applied is None:
+    def create(
+        self, request_target: RequestTarget, body: Any, options: ResponseOptions, applied: Object | None = None
+    ) -> Object:
+        _check_options("Create", options.query)
+        if _object_metadata(request_target, body).get("resourceVersion") and applied is None:
             raise Refusal(500, "", "resourceVersion should not be set on objects to be created")
-        if "status" in about.resource.parts and about.resource is not resources.NODES:
+        if "status" in request_target.resource.parts and request_target.resource is not resources.NODES:
             body = {key: part for key, part in body.items() if key != "status"}
         where = (
-            about.resource,
-            about.namespace,
-            about.resource.to_storage_version(self._validate(about, body, None, wanted)),
+            request_target.resource,
+            request_target.namespace,
+            request_target.resource.to_storage_version(self._validate(request_target, body, None, options)),
         )
-        return about.resource.from_storage_version(
-            self._objects.create(*where, wanted.manager, dry=wanted.dry, applied=applied)
+        return request_target.resource.from_storage_version(
+            self._objects.create(*where, options.field_manager, dry=options.is_dry_run, applied=applied)
         )
 
-    def replace(self, about: RequestTarget, body: Any, wanted: ResponseOptions) -> Object:
-        _check_options("Update", wanted.query)
-        meta, resource = _object_metadata(about, body), about.resource
-        old = self._objects.get(resource, about.namespace, about.name)
+    def replace(self, request_target: RequestTarget, body: Any, options: ResponseOptions) -> Object:
+        _check_options("Update", options.query)
+        meta, resource = _object_metadata(request_target, body), request_target.resource
+        old = self._objects.get(resource, request_target.namespace, request_target.name)
         _check_preconditions(resource, old, {"uid": meta.get("uid")})
-        is_strict = resource in (resources.BUDGETS, resources.DEFINITIONS, resources.LEASES)
-        if not meta.get("resourceVersion") and (is_strict or self._objects.definition(resource) is not None):
+        is_strict = resource in (
+            resources.POD_DISRUPTION_BUDGETS,
+            resources.CUSTOM_RESOURCE_DEFINITIONS,
+            resources.LEASES,
+        )
+        if not meta.get("resourceVersion") and (is_strict or self._objects.find_crd_version(resource) is not None):
             why = "metadata.resourceVersion: Invalid value: 0: must be specified for an update"
-            raise answers.invalid(Resource("", resource.name, resource.group), about.name, why)
-        return self._change(about, old, body, wanted)
+            raise answers.invalid(Resource("", resource.name, resource.group), request_target.name, why)
+        return self._change(request_target, old, body, options)
 
-    def patch(self, about: RequestTarget, kind: str, text: bytes, wanted: ResponseOptions) -> Object:
+    def patch(self, request_target: RequestTarget, kind: str, text: bytes, options: ResponseOptions) -> Object:
         kinds = [JSON_PATCH, *patches.PATCH_FUNCTIONS, APPLY]
-        if self._objects.definition(about.resource) is not None and about.part != "scale":
-            kinds.remove(patches.STRATEGIC)  # Strategic merge patches need built-in types.
+        if self._objects.find_crd_version(request_target.resource) is not None and request_target.part != "scale":
+            kinds.remove(patches.STRATEGIC_MERGE_PATCH_TYPE)  # Strategic merge patches need built-in types.
         if kind not in kinds:
             message = (
                 f"the body of the request was in an unknown format - accepted media types include: {', '.join(kinds)}"
             )
             raise Refusal(415, "UnsupportedMediaType", message)
-        _check_options("Patch", wanted.query)
-        if kind == APPLY and not wanted.query.get("fieldManager"):
+        _check_options("Patch", options.query)
+        if kind == APPLY and not options.query.get("fieldManager"):
             raise _invalid_options("Patch", "fieldManager: Required value: is required for apply patch")
-        if kind != APPLY and "force" in wanted.query:
+        if kind != APPLY and "force" in options.query:
             raise _invalid_options("Patch", "force: Forbidden: may not be specified for non-apply patch")
         try:
             patch = decode_body(text) if kind == APPLY else json.loads(text)
@@ -323,17 +339,19 @@ class RequestHandlers:
             raise answers.bad_request(
                 f"error decoding patch: expected an {'array' if kind == JSON_PATCH else 'object'}"
             )
-        if about.part == "scale":
-            return self.scale(about, lambda old: _apply_patch(about, kind, old, patch), wanted)
+        if request_target.part == "scale":
+            return self.scale(request_target, lambda old: _apply_patch(request_target, kind, old, patch), options)
         if kind == APPLY and isinstance(patch, dict):
-            return self._apply(about, patch, wanted)
-        old = self._objects.get(about.resource, about.namespace, about.name)
-        new = _apply_patch(about, kind, about.resource.from_storage_version(old), patch)
-        if (uid := _object_metadata(about, new).get("uid")) not in (None, "", old["metadata"]["uid"]):
+            return self._apply(request_target, patch, options)
+        old = self._objects.get(request_target.resource, request_target.namespace, request_target.name)
+        new = _apply_patch(request_target, kind, request_target.resource.from_storage_version(old), patch)
+        if (uid := _object_metadata(request_target, new).get("uid")) not in (None, "", old["metadata"]["uid"]):
             raise answers.invalid(
-                about.resource, about.name, f'metadata.uid: Invalid value: "{uid}": field is immutable'
+                request_target.resource,
+                request_target.name,
+                f'metadata.uid: Invalid value: "{uid}": field is immutable',
             )
-        return self._change(about, old, new, wanted, patched=True)
+        return self._change(request_target, old, new, options, patched=True)
 
     def _apply(self, request_target: RequestTarget, config: Object, options: ResponseOptions) -> Object:
         """Perform a server-side apply."""
@@ -347,7 +365,7 @@ class RequestHandlers:
         if not request_target.part and not self.exists(request_target):
             return self.create(request_target, config, options, stored)
         old = self._objects.get(request_target.resource, request_target.namespace, request_target.name)
-        new = ownership.server_side_apply(old, stored, options.manager, force=options.is_true("force"))
+        new = ownership.server_side_apply(old, stored, options.field_manager, force=options.is_true("force"))
         return self._change(request_target, old, request_target.resource.from_storage_version(new), options, stored)
 
     def _change(
@@ -367,7 +385,9 @@ class RequestHandlers:
             request_target.resource.to_storage_version(new),
         )
         status = request_target.part == "status"
-        stored = self._objects.change(*where, options.manager, status=status, dry=options.dry, applied=applied)
+        stored = self._objects.change(
+            *where, options.field_manager, status=status, dry=options.is_dry_run, applied=applied
+        )
         return request_target.resource.from_storage_version(stored)
 
     def _validate(
@@ -377,7 +397,7 @@ class RequestHandlers:
         handlers = {"Warn": options.warnings.append, "Ignore": lambda _said: None, "Strict": None}
         unknown, version = (
             handlers[options.query.get("fieldValidation") or "Warn"],
-            self._objects.definition(request_target.resource),
+            self._objects.find_crd_version(request_target.resource),
         )
         validated = schemas.validate_object(
             self._objects.release, request_target.resource, item, old, version=version, unknown=unknown, **flags
@@ -385,10 +405,10 @@ class RequestHandlers:
         options.admit(validated)
         return validated
 
-    def delete(self, about: RequestTarget, body: Any, wanted: ResponseOptions) -> Object:
+    def delete(self, request_target: RequestTarget, body: Any, request_options: ResponseOptions) -> Object:
         """Delete one object or all selected objects. ``body`` is a DeleteOptions object or an Eviction."""
-        evicts, resource = about.part == "eviction", about.resource
-        options = {**wanted.query, **(_nested_object(body, "deleteOptions") if evicts else body or {})}
+        evicts, resource = request_target.part == "eviction", request_target.resource
+        options = {**request_options.query, **(_nested_object(body, "deleteOptions") if evicts else body or {})}
         _check_options("Delete", options)
         grace, orphans = options.get("gracePeriodSeconds"), options.get("orphanDependents") in (True, "true")
         delete_options: Object = {
@@ -396,10 +416,14 @@ class RequestHandlers:
             "grace": None if grace in (None, "") or int(grace) < 0 else int(grace),
         }
         policy = options.get("propagationPolicy") or ("Orphan" if orphans else "Background")
-        if about.name:
-            items = [self._objects.get(resource, about.namespace, about.name)]
+        if request_target.name:
+            items = [self._objects.get(resource, request_target.namespace, request_target.name)]
         else:
-            items = [*filter(wanted.chosen, self._objects.list_objects(resource, about.namespace))]
+            items = [
+                *filter(
+                    request_options.matches_selectors, self._objects.list_objects(resource, request_target.namespace)
+                )
+            ]
         for number, item in enumerate(items):
             _check_preconditions(resource, item, _nested_object(options, "preconditions"))
             if self.exists(
@@ -408,45 +432,52 @@ class RequestHandlers:
                 items[number] = self._objects.delete(
                     resource, *key_of(item)[1:], evicts=evicts, policy=policy, **delete_options
                 )
-        if not about.name:
-            return self._build_list(resource, items, wanted)
+        if not request_target.name:
+            return self._build_list(resource, items, request_options)
         meta, done = items[0]["metadata"], {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
         if evicts:
             return done | {"code": 201}
         if (
             resource.kind in _KINDS_RETURNED_ON_DELETE
             or "deletionTimestamp" in meta
-            or resource is resources.DEFINITIONS
+            or resource is resources.CUSTOM_RESOURCE_DEFINITIONS
         ):
             return resource.from_storage_version(items[0])
-        return done | {"details": answers.object_details(resource, about.name) | {"uid": meta["uid"]}}
+        return done | {"details": answers.object_details(resource, request_target.name) | {"uid": meta["uid"]}}
 
-    def scale(self, about: RequestTarget, change: Callable[[Object], Object] | None, wanted: ResponseOptions) -> Object:
+    def scale(
+        self, request_target: RequestTarget, change: Callable[[Object], Object] | None, options: ResponseOptions
+    ) -> Object:
         """Read or update the scale subresource. ``change`` computes the new Scale from the current one."""
-        item = self._objects.get(about.resource, about.namespace, about.name)
-        paths = (self._objects.definition(about.resource) or {}).get("subresources", {}).get("scale", {})
+        item = self._objects.get(request_target.resource, request_target.namespace, request_target.name)
+        paths = (self._objects.find_crd_version(request_target.resource) or {}).get("subresources", {}).get("scale", {})
         if change is not None:
             new = change(_to_scale_object(item, paths))
             patch = _nested_object(new, "spec").get("replicas", 0)
             if not isinstance(patch, int) or patch < 0:
                 why = f"spec.replicas: Invalid value: {json.dumps(patch)}: must be greater than or equal to 0"
-                raise answers.invalid(Resource("", "Scale", "autoscaling"), about.name, why)
+                raise answers.invalid(Resource("", "Scale", "autoscaling"), request_target.name, why)
             for word in reversed(paths.get("specReplicasPath", ".spec.replicas").split(".")[1:]):
                 patch = {word: patch}
             patch["metadata"] = {"resourceVersion": _nested_object(new, "metadata").get("resourceVersion")}
-            where = about.resource, about.namespace, about.name, patches.apply_merge_patch(item, patch)
-            item = self._objects.change(*where, wanted.manager, dry=wanted.dry)
+            where = (
+                request_target.resource,
+                request_target.namespace,
+                request_target.name,
+                patches.apply_merge_patch(item, patch),
+            )
+            item = self._objects.change(*where, options.field_manager, dry=options.is_dry_run)
         return _to_scale_object(item, paths)
 
     # -- watching ---------------------------------------------------------------------------------------------------
 
-    async def watch(self, about: RequestTarget, wanted: ResponseOptions) -> AsyncIterator[Object]:
+    async def watch(self, request_target: RequestTarget, options: ResponseOptions) -> AsyncIterator[Object]:
         """Yield the watch events after the requested resource version.
 
         Start with all existing objects if no version is given or ``sendInitialEvents`` is set.
         """
         try:
-            async for event in self._stream_events(about, wanted):
+            async for event in self._stream_events(request_target, options):
                 yield event
         except Refusal as refusal:
             yield {"type": "ERROR", "object": refusal.status}
@@ -454,24 +485,26 @@ class RequestHandlers:
     async def _stream_events(self, request_target: RequestTarget, options: ResponseOptions) -> AsyncIterator[Object]:
         version = int(options.query.get("resourceVersion") or 0)
         first = options.is_true("sendInitialEvents")
-        seen: set[Key] = set()
+        seen: set[ObjectKey] = set()
         if version == 0 or first:
             version = self._objects.version
             for item in self._objects.list_objects(request_target.resource, request_target.namespace):
-                if _is_targeted(request_target, key_of(item)) and options.chosen(item):
+                if _is_targeted(request_target, key_of(item)) and options.matches_selectors(item):
                     seen.add(key_of(item))
                     yield self._build_watch_event("ADDED", request_target, item, options)
             if first:
-                meta = {"resourceVersion": str(version), "annotations": {BOOKMARK: "true"}}
+                meta = {"resourceVersion": str(version), "annotations": {INITIAL_EVENTS_END_ANNOTATION: "true"}}
                 mark = {
                     "kind": request_target.resource.kind,
-                    "apiVersion": request_target.resource.api,
+                    "apiVersion": request_target.resource.api_version,
                     "metadata": meta,
                 }
                 yield {"type": "BOOKMARK", "object": mark}
         else:
             existing = self._objects.objects_at(request_target.resource, version).items()
-            seen = {key for key, item in existing if _is_targeted(request_target, key) and options.chosen(item)}
+            seen = {
+                key for key, item in existing if _is_targeted(request_target, key) and options.matches_selectors(item)
+            }
         deadline = asyncio.get_running_loop().time() + float(options.query.get("timeoutSeconds") or WATCH_TIMEOUT)
         while (remaining := deadline - asyncio.get_running_loop().time()) > 0:
             # More changes may arrive while these are sent.
@@ -487,13 +520,13 @@ class RequestHandlers:
                 return
 
     def _to_watch_event(
-        self, change: WatchEvent, request_target: RequestTarget, options: ResponseOptions, seen: set[Key]
+        self, change: WatchEvent, request_target: RequestTarget, options: ResponseOptions, seen: set[ObjectKey]
     ) -> Object | None:
         """Convert a change to a watch event, if any. An object that stops matching the selectors is DELETED."""
         key = key_of(change.item)
         if not _is_targeted(request_target, key):
             return None
-        if change.kind != "DELETED" and options.chosen(change.item):
+        if change.kind != "DELETED" and options.matches_selectors(change.item):
             kind = "MODIFIED" if key in seen else "ADDED"
             seen.add(key)
             return self._build_watch_event(kind, request_target, change.item, options)
@@ -511,7 +544,7 @@ class RequestHandlers:
         }
 
 
-def _is_targeted(request_target: RequestTarget, key: Key) -> bool:
+def _is_targeted(request_target: RequestTarget, key: ObjectKey) -> bool:
     kind, namespace, name = key
     return (
         kind == request_target.resource.kind
@@ -538,8 +571,8 @@ def _object_metadata(request_target: RequestTarget, body: Any) -> Object:
     meta, resource = (body.get("metadata") or {}) if isinstance(body, dict) else None, request_target.resource
     if not isinstance(meta, dict):
         raise answers.bad_request(f"the object provided is unrecognized (must be of type {resource.kind})")
-    kind, api = body.get("kind") or resource.kind, body.get("apiVersion") or resource.api
-    if (kind, api) != (resource.kind, resource.api):
+    kind, api = body.get("kind") or resource.kind, body.get("apiVersion") or resource.api_version
+    if (kind, api) != (resource.kind, resource.api_version):
         raise answers.bad_request(f'{kind} in version "{api}" cannot be handled as a {resource.kind}')
     if resource.namespaced and meta.get("namespace") not in (None, "", request_target.namespace):
         raise answers.bad_request(

@@ -25,13 +25,13 @@ from fake_kube import api_errors as answers
 from fake_kube import patches, resources
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
-from fake_kube.store import POLICIES
+from fake_kube.store import FINALIZERS_BY_DELETION_POLICY
 from harness.addons.lab.kube import validation as rules
 
 Release = tuple[int, int]
 
-NEWEST = (1, 34)
-META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
+NEWEST_RELEASE = (1, 34)
+OBJECT_META_TYPE = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _ABSENT = object()
 _JSON_TYPE_NAMES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
 _GO_TYPE_NAMES = {"boolean": "bool", "integer": "number"}
@@ -64,10 +64,12 @@ _NAME_FORMATS_BY_KIND = {
 
 
 @cache
-def load_schemas(release: Release = NEWEST) -> Mapping[str, Mapping[str, Any]]:
+def load_schemas(release: Release = NEWEST_RELEASE) -> Mapping[str, Mapping[str, Any]]:
     """Return the schemas of ``release``. If it was not recorded, use the next recorded release, or else the newest."""
     schemas: Object = json.loads(files(__package__).joinpath("schemas.json").read_bytes())
-    older = json.loads(files(__package__).joinpath("older_schemas.json").read_bytes()) if release < NEWEST else {}
+    older = (
+        json.loads(files(__package__).joinpath("older_schemas.json").read_bytes()) if release < NEWEST_RELEASE else {}
+    )
     for name, patch in older.items():
         if tuple(map(int, name.split("."))) >= release:
             schemas = patches.apply_merge_patch(schemas, patch)
@@ -91,7 +93,11 @@ def _type_schema(name: str, release: Release) -> Object:
 @cache
 def served_resources(release: Release) -> list[Resource]:
     """Return the resources that a real API server of this release serves."""
-    subresources = {"scale": resources.SCALE, "status": resources.STATUS, "token": ("TokenRequest", resources.CREATE)}
+    subresources = {
+        "scale": resources.SCALE_SUBRESOURCE,
+        "status": resources.STATUS_SUBRESOURCE,
+        "token": ("TokenRequest", resources.CREATE_VERBS),
+    }
     result = []
     for key, entry in load_schemas(release)["resources"].items():
         group, version, kind = ["", *key.split("/")][-3:]
@@ -105,7 +111,7 @@ def served_resources(release: Release) -> list[Resource]:
 
 def real_discovery_entry(resource: Resource) -> Object:
     """Return a real server's discovery data for a resource (``verbs`` and ``parts``), or {} if it is not served."""
-    return dict(load_schemas()["resources"].get(f"{resource.api}/{resource.kind}", {}))
+    return dict(load_schemas()["resources"].get(f"{resource.api_version}/{resource.kind}", {}))
 
 
 def validate_object(
@@ -130,7 +136,7 @@ def validate_object(
     """
     validator = _Validator(release, is_custom=version is not None)
     if version is None:
-        schema = {"$ref": load_schemas(release)["kinds"][f"{resource.api}/{resource.kind}"]}
+        schema = {"$ref": load_schemas(release)["kinds"][f"{resource.api_version}/{resource.kind}"]}
     else:
         schema = {"type": "object", **version["schema"]["openAPIV3Schema"], "x-kubernetes-embedded-resource": True}
     new: Object = validator.validate_value(schema, item, "", old)
@@ -150,7 +156,7 @@ def validate_object(
     if old is None and name and (why := rules.check_format(form, name)):
         validator.invalid_values.insert(0, f"metadata.name: {why}")
     for number, entry in enumerate(meta.get("finalizers", ()) if version is None else ()):
-        if "/" not in entry and entry not in ("kubernetes", *POLICIES.values()):
+        if "/" not in entry and entry not in ("kubernetes", *FINALIZERS_BY_DELETION_POLICY.values()):
             why = "name is neither a standard finalizer name nor is it fully qualified"
             validator.invalid_values.append(f'metadata.finalizers[{number}]: Invalid value: "{entry}": {why}')
     if validator.invalid_values:
@@ -223,7 +229,7 @@ class _Validator:
     def _validate_object(self, schema: Object, value: Object, at: str, old: Object) -> Object:
         properties, others = schema.get("properties") or {}, schema.get("additionalProperties")
         if schema.get("x-kubernetes-embedded-resource"):
-            properties = properties | {"apiVersion": {}, "kind": {}, "metadata": {"$ref": META}}
+            properties = properties | {"apiVersion": {}, "kind": {}, "metadata": {"$ref": OBJECT_META_TYPE}}
         is_open = schema.get("x-kubernetes-preserve-unknown-fields") or ("name" in schema and not properties)
         is_open = is_open or others is True or not (schema or properties)
         was_custom, self.is_custom = self.is_custom, self.is_custom and "name" not in schema
@@ -254,8 +260,12 @@ class _Validator:
                     f"{prefix}{key}: Invalid value: {rules.format_value(result.get(key))}: field is immutable"
                 )
         self.is_custom = was_custom
-        if schema.get("name") in rules.TYPES and not self.decode_errors and len(self.invalid_values) == error_count:
-            self.invalid_values += [prefix + why for why in rules.TYPES[schema["name"]](result, old)]
+        if (
+            schema.get("name") in rules.VALIDATORS_BY_TYPE
+            and not self.decode_errors
+            and len(self.invalid_values) == error_count
+        ):
+            self.invalid_values += [prefix + why for why in rules.VALIDATORS_BY_TYPE[schema["name"]](result, old)]
         return result
 
     def _value_errors(self, schema: Object, value: Any, at: str) -> Iterator[str]:

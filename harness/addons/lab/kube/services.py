@@ -11,9 +11,9 @@ from fake_kube.cluster import Cluster
 from fake_kube.objects import Object, Phase, uid
 from harness.cluster import CENTRAL
 
-SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
+SERVICE_PORTS = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
 """Kube-OVN's Services and their ports. Each selects the pod with the label SERVICE-leader."""
-RANGE = ip_network("10.96.0.0/16")
+SERVICE_CIDR = ip_network("10.96.0.0/16")
 
 
 def _default_spec(kube: Cluster) -> Object:
@@ -26,15 +26,15 @@ def initial_services(kube: Cluster) -> Iterator[Object]:
     yield _build_service(
         "default", "kubernetes", 1, {"name": "https", "port": 443, "targetPort": 6443}, _default_spec(kube)
     )
-    for number, (name, port) in enumerate(SERVICES.items(), start=11):
+    for number, (name, port) in enumerate(SERVICE_PORTS.items(), start=11):
         extra = _default_spec(kube) | {"selector": {"app": CENTRAL, f"{name}-leader": "true"}}
         yield _build_service(kube.namespace, name, number, {"name": name, "port": port, "targetPort": port}, extra)
 
 
 def _build_service(namespace: str, name: str, number: int, port: Object, extra: Object) -> Object:
     spec: Object = {
-        "clusterIP": str(RANGE[number]),
-        "clusterIPs": [str(RANGE[number])],
+        "clusterIP": str(SERVICE_CIDR[number]),
+        "clusterIPs": [str(SERVICE_CIDR[number])],
         "ports": [port | {"protocol": "TCP"}],
     }
     spec |= {"sessionAffinity": "None", "type": "ClusterIP", **extra}
@@ -55,7 +55,9 @@ def allocate_addresses(kube: Cluster, item: Object, old: Object) -> Object:
     address = spec.get("clusterIP") or before.get("clusterIP")
     if not address:
         address = next(
-            candidate for candidate in map(str, map(RANGE.__getitem__, range(40_001, 2**16))) if candidate not in taken
+            candidate
+            for candidate in map(str, map(SERVICE_CIDR.__getitem__, range(40_001, 2**16)))
+            if candidate not in taken
         )
     elif address not in ("None", before.get("clusterIP")):
         why = "provided IP is already allocated" if address in taken else ""
@@ -73,7 +75,7 @@ def allocate_addresses(kube: Cluster, item: Object, old: Object) -> Object:
     return {**item, "spec": spec}
 
 
-def slices(kube: Cluster) -> Iterator[Object]:
+def endpoint_slices(kube: Cluster) -> Iterator[Object]:
     """Yield an EndpointSlice for each Service that has a selector."""
     for service in kube.store.list("Service"):
         meta, spec = service["metadata"], service["spec"]
@@ -110,8 +112,8 @@ def slices(kube: Cluster) -> Iterator[Object]:
 
 
 def endpoints(kube: Cluster) -> Iterator[Object]:
-    """Yield the legacy Endpoints objects that correspond to :func:`slices`."""
-    for endpoint_slice in slices(kube):
+    """Yield the legacy Endpoints objects that correspond to :func:`endpoint_slices`."""
+    for endpoint_slice in endpoint_slices(kube):
         ready = [endpoint for endpoint in endpoint_slice["endpoints"] if endpoint["conditions"]["ready"]]
         addresses = [
             {"ip": endpoint["addresses"][0], "nodeName": endpoint["nodeName"], "targetRef": endpoint["targetRef"]}

@@ -15,10 +15,10 @@ from fake_kube import selectors
 from fake_kube.objects import Object
 from harness.addons.lab.kube import jsonpath
 from harness.cluster.kube_objects import parse_timestamp
-from harness.cluster.kube_objects import reason as pod_reason
+from harness.cluster.kube_objects import pod_status_reason as pod_reason
 
-NONE = "<none>"
-ROLE = "node-role.kubernetes.io/"
+EMPTY_CELL = "<none>"
+ROLE_LABEL_PREFIX = "node-role.kubernetes.io/"
 _SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3600, "d": 86400, "y": 365 * 86400}
 _AGE_FORMATS = (
     *((120, "s"), (600, "ms"), (3 * 3600, "m"), (8 * 3600, "hm"), (48 * 3600, "h"), (8 * 86400, "dh")),
@@ -35,7 +35,7 @@ class Column(NamedTuple):
     wide: bool = False
 
 
-def duration(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration like apimachinery's HumanDuration."""
     whole = int(seconds)
     if whole < 0:
@@ -48,7 +48,7 @@ def duration(seconds: float) -> str:
 
 def _format_age(text: str | None, now: float) -> str:
     timestamp = parse_timestamp(text)
-    return duration(now - timestamp) if timestamp is not None else "<unknown>"
+    return format_duration(now - timestamp) if timestamp is not None else "<unknown>"
 
 
 def _field_cell(*path: str, otherwise: object = 0) -> Callable[[Object, float], object]:
@@ -64,7 +64,7 @@ def _field_cell(*path: str, otherwise: object = 0) -> Callable[[Object, float], 
 
 
 def _format_labels(labels: Mapping[str, str] | None) -> str:
-    return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or NONE
+    return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or EMPTY_CELL
 
 
 def _pod_ready(item: Object, _now: float) -> object:
@@ -89,17 +89,20 @@ def _node_status(item: Object, _now: float) -> object:
 
 def _roles_cell(item: Object, _now: float) -> object:
     labels = item["metadata"].get("labels") or {}
-    return ",".join(sorted(key.removeprefix(ROLE) for key in labels if key.startswith(ROLE))) or NONE
+    return (
+        ",".join(sorted(key.removeprefix(ROLE_LABEL_PREFIX) for key in labels if key.startswith(ROLE_LABEL_PREFIX)))
+        or EMPTY_CELL
+    )
 
 
 def _ports_cell(item: Object, _now: float) -> object:
     forms = ((port, "{port}:{nodePort}" if "nodePort" in port else "{port}") for port in item["spec"].get("ports", ()))
-    return ",".join(f"{form}/{{protocol}}".format(**port) for port, form in forms) or NONE
+    return ",".join(f"{form}/{{protocol}}".format(**port) for port, form in forms) or EMPTY_CELL
 
 
 def _legacy_endpoints(item: Object, _now: float) -> object:
     parts = (product(part.get("addresses", ()), part.get("ports", ())) for part in item.get("subsets") or ())
-    return ",".join(f"{address['ip']}:{port['port']}" for part in parts for address, port in part) or NONE
+    return ",".join(f"{address['ip']}:{port['port']}" for part in parts for address, port in part) or EMPTY_CELL
 
 
 def _jsonpath_column(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_date: bool = False) -> Column:
@@ -119,14 +122,16 @@ NAME, AGE = (
     Column("Name", _field_cell("metadata", "name")),
     _jsonpath_column("Age", "{.metadata.creationTimestamp}", "<unknown>", is_date=True),
 )
-READY = Column("Ready", lambda item, _: f"{item['status'].get('readyReplicas', 0)}/{item['spec'].get('replicas', 1)}")
-DATA = Column("Data", lambda item, _: len(item.get("data") or {}))
-IMAGES = (
+READY_COLUMN = Column(
+    "Ready", lambda item, _: f"{item['status'].get('readyReplicas', 0)}/{item['spec'].get('replicas', 1)}"
+)
+DATA_COLUMN = Column("Data", lambda item, _: len(item.get("data") or {}))
+IMAGE_COLUMNS = (
     _jsonpath_column("Containers", "{range .spec.template.spec.containers[*]}{.name},{end}", wide=True),
     _jsonpath_column("Images", "{range .spec.template.spec.containers[*]}{.image},{end}", wide=True),
     Column("Selector", lambda item, _: selectors.format_selector(item["spec"]["selector"]), True),
 )
-BINDING = (
+ROLE_BINDING_COLUMNS = (
     NAME,
     _jsonpath_column("Role", "{.roleRef.kind}/{.roleRef.name}"),
     AGE,
@@ -136,7 +141,7 @@ BINDING = (
         "ServiceAccounts", "{range .subjects[?(@.kind=='ServiceAccount')]}{.namespace}/{.name} {end}", wide=True
     ),
 )
-COLUMNS: Mapping[str, Sequence[Column]] = {
+COLUMNS_BY_KIND: Mapping[str, Sequence[Column]] = {
     "Pod": (
         NAME,
         Column("Ready", _pod_ready),
@@ -148,10 +153,10 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         ),
         Column("Restarts", _restarts_cell),
         AGE,
-        Column("IP", _field_cell("status", "podIP", otherwise=NONE), True),
-        Column("Node", _field_cell("spec", "nodeName", otherwise=NONE), True),
-        Column("Nominated Node", _field_cell("status", "nominatedNodeName", otherwise=NONE), True),
-        Column("Readiness Gates", lambda *_: NONE, True),
+        Column("IP", _field_cell("status", "podIP", otherwise=EMPTY_CELL), True),
+        Column("Node", _field_cell("spec", "nodeName", otherwise=EMPTY_CELL), True),
+        Column("Nominated Node", _field_cell("status", "nominatedNodeName", otherwise=EMPTY_CELL), True),
+        Column("Readiness Gates", lambda *_: EMPTY_CELL, True),
     ),
     "Node": (
         NAME,
@@ -159,19 +164,19 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Roles", _roles_cell),
         AGE,
         Column("Version", _field_cell("status", "nodeInfo", "kubeletVersion", otherwise="")),
-        _jsonpath_column("Internal-IP", "{.status.addresses[?(@.type=='InternalIP')].address}", NONE, wide=True),
-        Column("External-IP", lambda *_: NONE, True),
+        _jsonpath_column("Internal-IP", "{.status.addresses[?(@.type=='InternalIP')].address}", EMPTY_CELL, wide=True),
+        Column("External-IP", lambda *_: EMPTY_CELL, True),
         Column("OS-Image", _field_cell("status", "nodeInfo", "osImage"), True),
         Column("Kernel-Version", _field_cell("status", "nodeInfo", "kernelVersion"), True),
         Column("Container-Runtime", _field_cell("status", "nodeInfo", "containerRuntimeVersion"), True),
     ),
     "Deployment": (
         NAME,
-        READY,
+        READY_COLUMN,
         Column("Up-to-date", _field_cell("status", "updatedReplicas")),
         Column("Available", _field_cell("status", "availableReplicas")),
         AGE,
-        *IMAGES,
+        *IMAGE_COLUMNS,
     ),
     "DaemonSet": (
         NAME,
@@ -182,7 +187,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Available", _field_cell("status", "numberAvailable")),
         Column("Node Selector", lambda item, _: _format_labels(item["spec"]["template"]["spec"].get("nodeSelector"))),
         AGE,
-        *IMAGES,
+        *IMAGE_COLUMNS,
     ),
     "ReplicaSet": (
         NAME,
@@ -190,7 +195,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Current", _field_cell("status", "replicas")),
         Column("Ready", _field_cell("status", "readyReplicas")),
         AGE,
-        *IMAGES,
+        *IMAGE_COLUMNS,
     ),
     "Event": (
         Column("Last Seen", lambda item, now: _format_age(item.get("lastTimestamp") or item.get("eventTime"), now)),
@@ -202,8 +207,8 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
     "Service": (
         NAME,
         Column("Type", _field_cell("spec", "type", otherwise="ClusterIP")),
-        Column("Cluster-IP", _field_cell("spec", "clusterIP", otherwise=NONE)),
-        Column("External-IP", lambda *_: NONE),
+        Column("Cluster-IP", _field_cell("spec", "clusterIP", otherwise=EMPTY_CELL)),
+        Column("External-IP", lambda *_: EMPTY_CELL),
         Column("Port(s)", _ports_cell),
         AGE,
         Column("Selector", lambda item, _: _format_labels(item["spec"].get("selector")), True),
@@ -217,23 +222,23 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
     ),
     "Endpoints": (NAME, Column("Endpoints", _legacy_endpoints), AGE),
     "Namespace": (NAME, Column("Status", _field_cell("status", "phase", otherwise="Active")), AGE),
-    "ConfigMap": (NAME, DATA, AGE),
-    "Secret": (NAME, Column("Type", _field_cell("type", otherwise="Opaque")), DATA, AGE),
+    "ConfigMap": (NAME, DATA_COLUMN, AGE),
+    "Secret": (NAME, Column("Type", _field_cell("type", otherwise="Opaque")), DATA_COLUMN, AGE),
     "Lease": (NAME, Column("Holder", _field_cell("spec", "holderIdentity", otherwise="")), AGE),
-    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), BINDING),
+    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), ROLE_BINDING_COLUMNS),
     **dict.fromkeys(
         ("Role", "ClusterRole", "CustomResourceDefinition"),
         (NAME, _jsonpath_column("Created At", "{.metadata.creationTimestamp}")),
     ),
     "ServiceAccount": (NAME, Column("Secrets", lambda item, _: len(item.get("secrets") or ())), AGE),
-    "StatefulSet": (NAME, READY, AGE, *IMAGES[:2]),
+    "StatefulSet": (NAME, READY_COLUMN, AGE, *IMAGE_COLUMNS[:2]),
     "CronJob": (
         NAME,
         _jsonpath_column("Schedule", "{.spec.schedule}"),
-        _jsonpath_column("Timezone", "{.spec.timeZone}", NONE),
+        _jsonpath_column("Timezone", "{.spec.timeZone}", EMPTY_CELL),
         Column("Suspend", lambda item, _: str(item["spec"]["suspend"])),
         Column("Active", lambda item, _: len(item["status"].get("active", ()))),
-        _jsonpath_column("Last Schedule", "{.status.lastScheduleTime}", NONE, is_date=True),
+        _jsonpath_column("Last Schedule", "{.status.lastScheduleTime}", EMPTY_CELL, is_date=True),
         AGE,
     ),
     "ComponentStatus": (
@@ -269,14 +274,16 @@ def columns(kind: str, version: Object | None = None) -> Sequence[Column]:
         )
         for column in (version or {}).get("additionalPrinterColumns", ())
     ]
-    return (NAME, *custom) if custom else COLUMNS.get(kind, (NAME, AGE))
+    return (NAME, *custom) if custom else COLUMNS_BY_KIND.get(kind, (NAME, AGE))
 
 
 def metadata(item: Object) -> Object:
     return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": item["metadata"]}
 
 
-def table(columns: Sequence[Column], objects: Sequence[Object], now: float, *, version: str, whole: bool) -> Object:
+def build_table(
+    columns: Sequence[Column], objects: Sequence[Object], now: float, *, version: str, whole: bool
+) -> Object:
     """Build a Table of ``objects``.
 
     If ``whole`` is set, each row includes the full object instead of only its metadata. ``now`` is in seconds since the

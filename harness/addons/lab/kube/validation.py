@@ -2,8 +2,8 @@
 
 ``rules.toml`` holds the rules for single fields and lists the sources.
 
-Each function in :data:`TYPES` receives an object, which it may modify, and the previous object ({} on creation). It
-yields errors in the form ``FIELD: message``.
+Each function in :data:`VALIDATORS_BY_TYPE` receives an object, which it may modify, and the previous object ({} on
+creation). It yields errors in the form ``FIELD: message``.
 """
 
 from __future__ import annotations
@@ -79,11 +79,11 @@ def format_value(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"))
 
 
-def check_format(form: str, value: Any) -> str:
+def check_format(format_name: str, value: Any) -> str:
     """Check a value against a format in :data:`STRING_FORMATS`. Return the error message, or "" if the value is
     valid.
     """
-    pattern, why = STRING_FORMATS[form]
+    pattern, why = STRING_FORMATS[format_name]
     return "" if re.fullmatch(pattern, str(value)) else f"Invalid value: {format_value(value)}: {why}"
 
 
@@ -247,7 +247,7 @@ def _validate_crd(item: Object, _old: Object) -> Iterator[str]:
             yield f"{path}.type: Required value: must not be empty at the root"
 
 
-TYPES: Mapping[str, Callable[[Object, Object], Iterable[str]]] = {
+VALIDATORS_BY_TYPE: Mapping[str, Callable[[Object, Object], Iterable[str]]] = {
     "apiextensions.v1.CustomResourceDefinition": _validate_crd,
     "apps.v1.DaemonSetSpec": _validate_workload,
     "apps.v1.DeploymentSpec": _validate_workload,

@@ -8,14 +8,14 @@ from typing import Any
 
 from fake_kube.kube_ovn import auxiliary_workloads
 from fake_kube.profile import kube_ovn_profile
-from harness.addons.lab.clock import TICK, LabClock
+from harness.addons.lab.clock import TICK_SECONDS, LabClock
 from harness.addons.lab.nodes.ovn_tools import OvnTools
 from harness.addons.lab.protocols import LabCluster, Nodes, Sleep
 from harness.addons.lab.shell.filesystem import FileTree, MachineTree
 from harness.addons.lab.shell.interpreter import ShellProgram
 from harness.executors.sim.executor import SimulatedExecutor
 
-AGE = 3600.0
+INITIAL_CLUSTER_AGE_SECONDS = 3600.0
 """The age of the cluster at the start of a session, in simulated seconds."""
 
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
@@ -25,7 +25,7 @@ READY_TIMEOUT = 60.0
 """The timeout for the pods to become Ready, in simulated seconds."""
 
 
-def prepare(cluster: LabCluster, age: float = AGE) -> None:
+def prepare(cluster: LabCluster, age: float = INITIAL_CLUSTER_AGE_SECONDS) -> None:
     """Install Kube-OVN's other objects, and label the members' nodes as control plane nodes.
 
     A simulated cluster then runs for ``age`` simulated seconds. That would take too long with real servers, so for
@@ -96,15 +96,15 @@ class RealServerClock(LabClock):
     def skip(self, seconds: float) -> None:
         self._cluster.sleep(seconds)
 
-    async def run_query(self, question: Callable[[], Any]) -> Any:
-        return await asyncio.to_thread(question)
+    async def run_query(self, query: Callable[[], Any]) -> Any:
+        return await asyncio.to_thread(query)
 
     async def run_forever(self) -> None:
         async def repeat(calls: list[Callable[[], None]], *, ask_servers: bool) -> None:
             while True:
                 for call in calls:
                     await self.run_query(call) if ask_servers else call()
-                await asyncio.sleep(TICK)
+                await asyncio.sleep(TICK_SECONDS)
 
         await asyncio.gather(
             repeat(self.tick_callbacks, ask_servers=False), repeat(self.query_callbacks, ask_servers=True)

@@ -106,17 +106,17 @@ class Containers:
         programs |= self.nodes.programs(node, self._clock.sleep)
         return Shell({**programs, **(extra_programs or {})}, files, variables, self.record_unsupported)
 
-    def record_unsupported(self, words: str) -> None:
+    def record_unsupported(self, description: str) -> None:
         """Record a request that the lab does not support."""
-        self.unknown.setdefault(words, {}).setdefault(self._current_call(), self._cluster.now())
+        self.unknown.setdefault(description, {}).setdefault(self._current_call(), self._cluster.now())
 
-    async def run(self, shell: Shell, words: list[str], streams: Streams) -> int | None:
+    async def run(self, shell: Shell, argv: list[str], streams: Streams) -> int | None:
         """Run a program without shell parsing. Return its exit code, or None if the program is not found."""
-        if posixpath.basename(words[0]) not in shell.programs and not shell.place:
-            self.record_unsupported(f"{' '.join(words)} in a container")
+        if posixpath.basename(argv[0]) not in shell.programs and not shell.place:
+            self.record_unsupported(f"{' '.join(argv)} in a container")
             return None
         try:
-            return await shell.call(words, streams)
+            return await shell.call(argv, streams)
         except Unknown as unknown:
             self.record_unsupported(str(unknown))
             streams.err(f"{unknown}\n".encode())

@@ -17,8 +17,8 @@ from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
 from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.filesystem import (
-    Content,
     ControlSocket,
+    FileContent,
     NoFile,
     as_bytes,
     as_disk,
@@ -37,10 +37,10 @@ RESPONSE_POLL_INTERVAL = 0.1
 EXTERNAL_IDS = "external_ids "
 """The prefix of the rows that represent the external_ids column of NB_Global and SB_Global."""
 
-RESET = ["-t", "ovn-controller", "sb-cluster-state-reset"]
+CLUSTER_STATE_RESET_ARGUMENTS = ["-t", "ovn-controller", "sb-cluster-state-reset"]
 """The command that resets ovn-controller after a recovery. It has no effect here, because no sb state is cached."""
 
-ALARM = 142
+TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
 
 
@@ -133,8 +133,8 @@ class OvnTools:
                 await self._sleep(RESPONSE_POLL_INTERVAL)
                 remaining -= RESPONSE_POLL_INTERVAL
             if not results:
-                server.hang_up(done)
-                return ALARM
+                server.disconnect_client(done)
+                return TIMEOUT_EXIT_CODE
             if not results[0]:
                 return call.fail("the server has exited")
         if operation is not None:
@@ -168,7 +168,7 @@ class OvnTools:
             await self._sleep(1.0)
             waited += 1.0
             if timeout and waited >= timeout:
-                return ALARM
+                return TIMEOUT_EXIT_CODE
         code, text = self._run_control_command(database, server, args)
         if code:
             call.streams.err(f"{text.rstrip()}\n".encode() if text else b"")
@@ -184,7 +184,7 @@ class OvnTools:
             pods = (pod for pod in self._cluster.kube.pods_of(CENTRAL) if pod.node == self._machine.name)
             active = any(pod.labels.get("ovn-northd-leader") == "true" for pod in pods)
             return call.write_lines([f"Status: {'active' if active else 'standby'}"])
-        if call.words == RESET:
+        if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
             return 0
         if not target and args == ["version"]:
             return call.write_lines([f"ovs-vswitchd (Open vSwitch) {self._cluster.spec.versions.ovs}.0"])
@@ -197,7 +197,7 @@ class OvnTools:
         if args != ["exit"]:
             raise Unknown(f"{call.name} {' '.join(args)}: the lab supports only exit for a manually started server")
         control.server.exit()
-        files.remove(control.pid)
+        files.remove(control.pid_file)
         files.remove(target)
         return 0
 
@@ -400,14 +400,14 @@ async def vsctl(kube: Cluster, node: str, call: ProgramCall) -> int:
     raise Unknown(f"ovs-vsctl {' '.join(args)}: not supported by the lab")
 
 
-def _read_content(call: ProgramCall, path: str) -> Content:
+def _read_content(call: ProgramCall, path: str) -> FileContent:
     try:
         return call.shell.files.read(path)
     except NoFile as problem:
         raise NoFile(f"I/O error: {path}: open failed ({problem})") from None
 
 
-def _create_file(call: ProgramCall, path: str, content: Content) -> None:
+def _create_file(call: ProgramCall, path: str, content: FileContent) -> None:
     """Create a file. Like ovsdb-tool, fail if the file already exists."""
     if call.shell.files.is_file(path):
         raise NoFile(f"I/O error: {path}: create failed (File exists)")

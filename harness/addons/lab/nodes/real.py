@@ -10,21 +10,28 @@ from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 
-from harness.addons.lab.nodes.ovn_tools import RESET, vsctl
+from harness.addons.lab.nodes.ovn_tools import CLUSTER_STATE_RESET_ARGUMENTS, vsctl
 from harness.addons.lab.protocols import Sleep
-from harness.addons.lab.shell.filesystem import DEFAULT_DIRECTORIES, RUN, Content, FileTree, NoFile, as_bytes
+from harness.addons.lab.shell.filesystem import (
+    DEFAULT_DIRECTORIES,
+    RUN_DIRECTORY,
+    FileContent,
+    FileTree,
+    NoFile,
+    as_bytes,
+)
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb.machine import ProcessMachine
 
 PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
-VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
+FORWARDED_VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
 """The environment variables that are passed from the container to these programs."""
 
 _PATH_ARGUMENT_PATTERN = re.compile(r"(^-\w(?=/)|[=:,]|^)([^\s=:,]+)")
 
 
-class RealTree(FileTree):
+class HostFileTree(FileTree):
     """A file tree stored under ``root`` on the host.
 
     ``elsewhere`` maps directories to other host paths. These directories can be emptied but not removed.
@@ -53,17 +60,17 @@ class RealTree(FileTree):
     def is_folder(self, path: str) -> bool:
         return self.host_path(path).is_dir()
 
-    def names(self, path: str) -> list[str]:
+    def list_directory(self, path: str) -> list[str]:
         return sorted(entry.name for entry in self.host_path(path).iterdir())
 
-    def read(self, path: str) -> Content:
+    def read(self, path: str) -> FileContent:
         target = self.host_path(path)
         try:
             return b"" if target.is_socket() else target.read_bytes()
         except OSError as error:
             raise NoFile(error.strerror) from None
 
-    def write(self, path: str, content: Content) -> None:
+    def write(self, path: str, content: FileContent) -> None:
         try:
             self.host_path(path).write_bytes(as_bytes(content))
         except OSError as error:
@@ -96,8 +103,9 @@ class RealNodes:
         self._cluster = cluster
         self._hosts = cluster.machines.hosts
         self._files = {
-            host.name: RealTree(
-                host.root / "files", {cluster.spec.directory: host.databases, RUN: host.run, "/var/log/ovn": host.log}
+            host.name: HostFileTree(
+                host.root / "files",
+                {cluster.spec.directory: host.databases, RUN_DIRECTORY: host.run, "/var/log/ovn": host.log},
             )
             for host in self._hosts.values()
         }
@@ -108,7 +116,7 @@ class RealNodes:
 
     def new_files(self) -> FileTree:
         self._containers += 1
-        return RealTree(self._cluster.where() / "containers" / str(self._containers), {})
+        return HostFileTree(self._cluster.where() / "containers" / str(self._containers), {})
 
     def programs(self, node: str, sleep: Sleep) -> dict[str, ShellProgram]:
         host = self._hosts[node]
@@ -148,7 +156,7 @@ def _start_program(
 
     def to_host_path(path: str) -> str:
         tree, tree_path = files.resolve(path)
-        assert isinstance(tree, RealTree), "real servers must use real file trees"
+        assert isinstance(tree, HostFileTree), "real servers must use real file trees"
         path_map[str(tree.host_path(tree_path))] = path
         return str(tree.host_path(tree_path))
 
@@ -159,7 +167,7 @@ def _start_program(
     argv = [call.name, *(_PATH_ARGUMENT_PATTERN.sub(translate, word) for word in call.words)]
     variables = {
         name: _PATH_ARGUMENT_PATTERN.sub(translate, value)
-        for name in VARIABLES
+        for name in FORWARDED_VARIABLES
         if (value := call.shell.variables.get(name))
     }
     for folder in ("/var/run/ovn", "/etc/ovn"):
@@ -174,7 +182,7 @@ def _start_program(
 
 async def _run_program(host: ProcessMachine, call: ProgramCall) -> int:
     """Run a program to completion, and translate host paths in its output back to container paths."""
-    if call.words == RESET:
+    if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
         return 0
     stdin_data = await call.streams.read() if "restore" in call.words else b""  # Only restore reads standard input.
     process, path_map = _start_program(host, call, stdin_data)

@@ -22,7 +22,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.addons.lab.operator_shell import STANDARD_DIRECTORIES
-from harness.addons.lab.state_dirs import KUBECONFIG, MODULE, PLUGIN, install, launcher, python, read_bundled_file
+from harness.addons.lab.state_dirs import (
+    KUBECONFIG,
+    KUBECTL_PLUGIN,
+    PROGRAMS_MODULE,
+    base_python_path,
+    build_launcher_script,
+    install_programs,
+    read_bundled_file,
+)
 from harness.errors import BadInput
 
 API_PORT, CLOCK_PORT = 6443, 6444
@@ -50,8 +58,8 @@ EXTERNAL_PROGRAMS = (
 WRAPPER_PROGRAMS = ("env", "flock", "nice", "nohup", "setsid", "stdbuf", "timeout", "xargs")
 """Wrapper programs that run the command given in their arguments."""
 
-INSTALL = "apt-get install bubblewrap"
-ANSIBLE = {
+INSTALL_COMMAND = "apt-get install bubblewrap"
+ANSIBLE_ENVIRONMENT = {
     "ANSIBLE_CALLBACK_PLUGINS": "/lab/inside/ansible",
     "ANSIBLE_FORKS": "1",
     "ANSIBLE_INVENTORY": "/lab/inventory",
@@ -65,16 +73,16 @@ def unavailable_reason() -> str:
     if sys.platform != "linux":
         return "the sandbox requires Linux"
     if shutil.which("bwrap") is None:
-        return f"bubblewrap is not installed: {INSTALL}"
+        return f"bubblewrap is not installed: {INSTALL_COMMAND}"
     process = subprocess.run([*_base_command(), "true"], capture_output=True, text=True, env={}, check=False)
     return "" if process.returncode == 0 else f"bubblewrap failed to create a sandbox: {process.stderr.strip()[:200]}"
 
 
-def require() -> None:
+def require_sandbox() -> None:
     """Raise :class:`BadInput` if no sandbox can be created."""
     why = unavailable_reason()
     if why:
-        raise BadInput("a sandbox is required to run programs, but none is available", why=why, todo=INSTALL)
+        raise BadInput("a sandbox is required to run programs, but none is available", why=why, todo=INSTALL_COMMAND)
 
 
 def _base_command() -> list[str]:
@@ -108,7 +116,7 @@ class Sandbox:
     process: subprocess.Popen[bytes]
     sockets: tuple[socket.socket, ...]
     channel: socket.socket
-    kubectls: set[str] = field(default_factory=set)
+    kubectl_pids: set[str] = field(default_factory=set)
     """The IDs of the kubectl processes found by the last poll. kubectl does not use the cluster's clock."""
 
     def start_script(self) -> None:
@@ -131,47 +139,47 @@ class Sandbox:
         self.process.wait()
 
 
-def idle_schedule_count(boxes: Sequence[Sandbox]) -> int | None:
+def idle_schedule_count(sandboxes: Sequence[Sandbox]) -> int | None:
     """Return the total scheduling count of the sandboxes' threads if all are idle, and None otherwise.
 
     If two calls return the same number, no thread ran between them.
     """
     schedule_count = 0
-    for sandbox in boxes:
+    for sandbox in sandboxes:
         if sandbox.process.poll() is not None:
             return None
         processes = [str(sandbox.process.pid)]
-        sandbox.kubectls.clear()
+        sandbox.kubectl_pids.clear()
         for process in processes:  # The list grows during iteration.
             try:
                 for thread in os.listdir(f"/proc/{process}/task"):
                     task_path = f"/proc/{process}/task/{thread}"
                     name, _, state = _read(f"{task_path}/stat").rpartition(")")
                     if "(kubectl" in name:
-                        sandbox.kubectls.add(process)
+                        sandbox.kubectl_pids.add(process)
                     if state.split()[0] not in "SITZX":
                         return None
                     schedule_count += int(_read(f"{task_path}/schedstat").split()[2])
                     processes += _read(f"{task_path}/children").split()
             except OSError:  # The process has just exited.
                 return None
-    return schedule_count if boxes else None
+    return schedule_count if sandboxes else None
 
 
 @contextmanager
-def open_sandbox(folder: Path, command: Sequence[str], shown: Sequence[str], output: int) -> Iterator[Sandbox]:
+def open_sandbox(folder: Path, command: Sequence[str], visible_paths: Sequence[str], output: int) -> Iterator[Sandbox]:
     """Create a sandbox for ``command``, and kill it at the end of the ``with`` block.
 
     Args:
         folder: The lab's directory, with a kubeconfig for port :data:`API_PORT` and an Ansible inventory.
-        shown: Additional bubblewrap options, such as mounts.
+        visible_paths: Additional bubblewrap options, such as mounts.
         output: The file descriptor for stdout and stderr.
     """
     parent_end, child_end = socket.socketpair()
     with parent_end, child_end:
         inside = _prepare_mounts(folder)
-        enter = [python(), "-IS", "/lab/inside/enter.py", str(child_end.fileno()), f"{API_PORT},{CLOCK_PORT}"]
-        argv = [*_base_command(), *inside, *shown, "--", *enter, *command]
+        enter = [base_python_path(), "-IS", "/lab/inside/enter.py", str(child_end.fileno()), f"{API_PORT},{CLOCK_PORT}"]
+        argv = [*_base_command(), *inside, *visible_paths, "--", *enter, *command]
         process = subprocess.Popen(
             argv, env={}, pass_fds=[child_end.fileno()], stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )
@@ -179,7 +187,7 @@ def open_sandbox(folder: Path, command: Sequence[str], shown: Sequence[str], out
         try:
             message, descriptors, _, _ = socket.recv_fds(parent_end, 16, 2)
             if not message:
-                raise BadInput("the sandbox failed to start", why="see its output for the cause", todo=INSTALL)
+                raise BadInput("the sandbox failed to start", why="see its output for the cause", todo=INSTALL_COMMAND)
             yield Sandbox(process, tuple(socket.socket(fileno=number) for number in descriptors), parent_end)
         finally:
             process.kill()  # This also kills all processes in its namespace.
@@ -191,31 +199,31 @@ def _prepare_mounts(folder: Path) -> list[str]:
     helpers, programs = folder / "inside", folder / "programs"
     for path in (helpers, programs, helpers / "ansible"):
         path.mkdir(exist_ok=True)
-    for name in ("enter.py", MODULE, "sitecustomize.py", "lines.sh"):
+    for name in ("enter.py", PROGRAMS_MODULE, "sitecustomize.py", "lines.sh"):
         (helpers / name).write_text(read_bundled_file(name), encoding="utf-8")
     # Force make to run every command through the shell.
     (helpers / "shell.mk").write_text("SHELL = /bin/bash\n", encoding="utf-8")
     (helpers / "ansible" / "ansible_lines.py").write_text(read_bundled_file("ansible_lines.py"), encoding="utf-8")
-    texts = {f"long_{name}": launcher(name, "/lab/inside") for name in ("sleep", "ssh")}
-    texts["limited_kubectl"] = launcher("limited_kubectl", "/lab/inside")
+    texts = {f"long_{name}": build_launcher_script(name, "/lab/inside") for name in ("sleep", "ssh")}
+    texts["limited_kubectl"] = build_launcher_script("limited_kubectl", "/lab/inside")
     venv_paths: list[str] = []
     if ansible := shutil.which("ansible-playbook"):
         ansible = os.path.realpath(ansible)
         venv_paths = virtualenv_paths(Path(ansible))
-        settings = [f"{name}={value}" for name, value in ANSIBLE.items()] + ["PYTHONPATH=/lab/inside"] * bool(
-            venv_paths
-        )
+        settings = [f"{name}={value}" for name, value in ANSIBLE_ENVIRONMENT.items()] + [
+            "PYTHONPATH=/lab/inside"
+        ] * bool(venv_paths)
         texts["ansible-playbook"] = f'#!/bin/sh\n{" ".join(settings)} exec {shlex.quote(ansible)} "$@"\n'
-    plugin = shutil.which(PLUGIN)
+    plugin = shutil.which(KUBECTL_PLUGIN)
     texts |= {
         name: read_bundled_file(name)
-        for name in ("date", "helm", "kubectl", "sleep", "ssh", "sudo", *(() if plugin else (PLUGIN,)))
+        for name in ("date", "helm", "kubectl", "sleep", "ssh", "sudo", *(() if plugin else (KUBECTL_PLUGIN,)))
     }
     texts |= dict.fromkeys(("cp", "install", "ls", "mv", "ovsdb-tool", "rm"), read_bundled_file("typed_here"))
     texts |= dict.fromkeys(("lacking", *EXTERNAL_PROGRAMS), read_bundled_file("lacking"))
     texts |= dict.fromkeys(filter(shutil.which, WRAPPER_PROGRAMS), read_bundled_file("runs_another"))
     texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # Only bash reports line numbers and missing commands.
-    install(texts, programs)
+    install_programs(texts, programs)
     kubectl = os.path.realpath(shutil.which("kubectl") or "/usr/bin/kubectl")
     paths = (
         f"/lab/programs:/lab/plugins:{sys.base_prefix}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.addons.lab.clock import STEP, LabClock, ScriptClock
+from harness.addons.lab.clock import FAST_FORWARD_STEP_SECONDS, LabClock, ScriptClock
 from harness.executors.sim.executor import SimulatedExecutor
 
 FAST_POLL_INTERVAL = 0.003
@@ -31,7 +31,7 @@ SETTLE_TIMEOUT = 3.0
 IDLE_CHECKS = 3
 """The number of consecutive checks that must find the script idle before simulated time advances."""
 
-UNWATCHED_STEP = 30.0
+UNWATCHED_STEP_SECONDS = 30.0
 """The size of a time step when no client is watching, in simulated seconds."""
 
 MAX_ADVANCE = 60.0
@@ -84,11 +84,11 @@ class SandboxClock(ScriptClock):
         self._requests += 1
         super().begin_request()
 
-    async def wait_for_turn(self, what: str, *, takes_time: bool = True) -> None:
+    async def wait_for_turn(self, description: str, *, takes_time: bool = True) -> None:
         if self.is_sequential:
             ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._requests += 1
-            heapq.heappush(self._waiting, (what, self._requests, ready))
+            heapq.heappush(self._waiting, (description, self._requests, ready))
             await ready
         if takes_time:
             self.begin_request()
@@ -139,7 +139,7 @@ class SandboxClock(ScriptClock):
                     self._advance_to_next_wakeup()
                 idle_checks = 0
             elif not awaited and idle_checks * SLOW_POLL_INTERVAL > ASSUME_SLEEP_AFTER:
-                self._advance_by(STEP)
+                self._advance_by(FAST_FORWARD_STEP_SECONDS)
 
     def _advance_to_next_wakeup(self) -> None:
         """Advance to the next time at which a waiting program may be able to continue."""
@@ -147,7 +147,12 @@ class SandboxClock(ScriptClock):
         wakeup = min(self._sleepers[0][0], latest) if self._sleepers else latest
         before = self.version()
         while (remaining := min(wakeup, self.until) - self._cluster.kube.now()) > 1e-6:
-            self._advance_by(min(remaining, STEP if self.watched() or self._condition_waits else UNWATCHED_STEP))
+            self._advance_by(
+                min(
+                    remaining,
+                    FAST_FORWARD_STEP_SECONDS if self.watched() or self._condition_waits else UNWATCHED_STEP_SECONDS,
+                )
+            )
             satisfied = [done for is_over, done in self._condition_waits if is_over()]
             for done in satisfied:
                 _complete_future(done)

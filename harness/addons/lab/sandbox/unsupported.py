@@ -60,28 +60,26 @@ class UnsupportedCommand:
     """The file that contains ``line``, if it is a file that the program calls."""
 
 
-def unsupported_reason(words: Sequence[str], known: Iterable[Resource]) -> str:
-    """Return why ``kubectl WORDS`` cannot work in a lab with the ``known`` resources, or "" if it may work."""
-    verb, operand, *_ = [*(part for part in kubectl.parse_kubectl_arguments(words) if isinstance(part, str)), "", ""]
-    is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(words)) is not None
+def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> str:
+    """Return why ``kubectl WORDS`` cannot work in a lab with the ``resources`` resources, or "" if it may work."""
+    verb, operand, *_ = [*(part for part in kubectl.parse_kubectl_arguments(argv) if isinstance(part, str)), "", ""]
+    is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(argv)) is not None
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS) and not is_idle:
-        return f"kubectl {shlex.join(words)}: not supported by the lab"
-    names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in known))
+        return f"kubectl {shlex.join(argv)}: not supported by the lab"
+    names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in resources))
     kinds = operand.partition("/")[0].split(",") if verb in _VERB_WITH_KIND_PATTERN and "=" not in operand else []
     unknown_kind = next((kind for kind in kinds if kind.partition(".")[0].lower() not in names), "")
     return (
-        f'kubectl {shlex.join(words)}: the server doesn\'t have a resource type "{unknown_kind}"'
-        if unknown_kind
-        else ""
+        f'kubectl {shlex.join(argv)}: the server doesn\'t have a resource type "{unknown_kind}"' if unknown_kind else ""
     )
 
 
-def assess_unsupported(asked: RecordedRequest, script: Sequence[str], *, shell: bool) -> UnsupportedCommand:
-    """Assess whether the unsupported request ``asked`` is a change, and whether the script may use its result.
+def assess_unsupported(request: RecordedRequest, script: Sequence[str], *, shell: bool) -> UnsupportedCommand:
+    """Assess whether the unsupported request ``request`` is a change, and whether the script may use its result.
 
     ``shell`` indicates that ``script`` is a shell script.
     """
-    line = next(iter(asked.lines), 0)
+    line = next(iter(request.lines), 0)
     nodes, commands = [grammar.parse("\n".join(script)).root_node] if shell else [], []
     while nodes:
         node = nodes.pop()
@@ -89,9 +87,9 @@ def assess_unsupported(asked: RecordedRequest, script: Sequence[str], *, shell: 
             nodes += node.children
             commands += [node] * (node.type == "command")
     return UnsupportedCommand(
-        asked.what,
+        request.what,
         line,
-        _READ_ONLY_PATTERN.match(asked.what) is None,
+        _READ_ONLY_PATTERN.match(request.what) is None,
         not commands or any(map(_is_result_used, commands)),
     )
 

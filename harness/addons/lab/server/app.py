@@ -27,7 +27,7 @@ from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import TICK, LabClock
+from harness.addons.lab.clock import TICK_SECONDS, LabClock
 from harness.addons.lab.kube import schemas
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kube.requests import (
@@ -46,18 +46,18 @@ from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.server import discovery, protobuf
 from harness.addons.lab.server.event_loop import guarded_loop
 from harness.addons.lab.server.exec_spdy import SpdySocket
-from harness.addons.lab.server.exec_websocket import PROTOCOLS, Channels, run_interactive_shell
+from harness.addons.lab.server.exec_websocket import PROTOCOLS, ExecChannels, run_interactive_shell
 from harness.addons.lab.server.rbac import AccessControl, RequestAttributes, User
 from harness.addons.lab.state_dirs import HOST
 from harness.errors import OvnswapError
 
 T = TypeVar("T")
 
-NAME = "ovnswap-lab"
+KUBECONFIG_NAME = "ovnswap-lab"
 """The name of the cluster and of its only user in the kubeconfig."""
 
-VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-CREATED_BY_PUT = (resources.ENDPOINTS, resources.EVENTS, resources.LEASES, resources.SERVICES)
+VERBS_BY_HTTP_METHOD = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+KINDS_CREATED_BY_PUT = (resources.ENDPOINTS, resources.EVENTS, resources.LEASES, resources.SERVICES)
 """Resources for which a PUT creates the object if it does not exist."""
 WATCH_DELIVERY_ITERATIONS = 5
 """The number of event loop iterations that watches get to deliver a change before the response is sent.
@@ -65,7 +65,7 @@ WATCH_DELIVERY_ITERATIONS = 5
 kube-ovn-controller reads its own write from its cache a few milliseconds later, and fails to start if the write is
 missing (pkg/controller/init.go).
 """
-SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
+SHELL_COMMANDS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
 class ApiServer(ChangeLog):
@@ -76,7 +76,7 @@ class ApiServer(ChangeLog):
     def __init__(self, cluster: LabCluster, speed: float = 1.0, times: LabClock | None = None) -> None:
         """Start the server. ``times`` replaces the default clock, which runs at ``speed`` times wall-clock time."""
         super().__init__(cluster, times or create_clock(cluster, speed))
-        self.access = AccessControl(cluster.kube.store, NAME)
+        self.access = AccessControl(cluster.kube.store, KUBECONFIG_NAME)
         self.token = self.access.token
         """A token with full permissions."""
         self._restricted = False
@@ -108,7 +108,7 @@ class ApiServer(ChangeLog):
         return InProcessKubectl(self, self.objects, self._containers)
 
     @property
-    def unknown(self) -> dict[str, dict[CallSite, float]]:
+    def unsupported_requests(self) -> dict[str, dict[CallSite, float]]:
         """The requests that the lab received but does not support."""
         return self._containers.unknown
 
@@ -121,11 +121,11 @@ class ApiServer(ChangeLog):
         return f"https://{HOST}:{self.port}"
 
     @property
-    def connections(self) -> int:
+    def connection_count(self) -> int:
         """The number of open client connections."""
         return len(self._runner.server.connections) if self._runner is not None and self._runner.server else 0
 
-    def identity(self) -> str:
+    def cluster_uid(self) -> str:
         """Return the UID of the kube-system namespace, which identifies the cluster."""
         uid: str = self.call_between_requests(
             lambda: self.objects.get(resources.NAMESPACES, "", "kube-system")["metadata"]["uid"]
@@ -138,12 +138,12 @@ class ApiServer(ChangeLog):
             self._loop.call_soon_threadsafe(self._stopping.set)
             self._thread.join()
 
-    def call_between_requests(self, act: Callable[[], T]) -> T:
-        """Advance the cluster to the current time, call ``act`` between two requests, and return its result."""
+    def call_between_requests(self, action: Callable[[], T]) -> T:
+        """Advance the cluster to the current time, call ``action`` between two requests, and return its result."""
 
         async def call() -> T:
             self.clock.advance()
-            result = act()
+            result = action()
             self.objects.refresh()
             return result
 
@@ -250,10 +250,12 @@ class ApiServer(ChangeLog):
         config = {
             "apiVersion": "v1",
             "kind": "Config",
-            "current-context": NAME,
-            "clusters": [{"name": NAME, "cluster": {"server": url, "certificate-authority-data": authority}}],
-            "users": [{"name": NAME, "user": {"token": token or self.token}}],
-            "contexts": [{"name": NAME, "context": {"cluster": NAME, "user": NAME}}],
+            "current-context": KUBECONFIG_NAME,
+            "clusters": [
+                {"name": KUBECONFIG_NAME, "cluster": {"server": url, "certificate-authority-data": authority}}
+            ],
+            "users": [{"name": KUBECONFIG_NAME, "user": {"token": token or self.token}}],
+            "contexts": [{"name": KUBECONFIG_NAME, "context": {"cluster": KUBECONFIG_NAME, "user": KUBECONFIG_NAME}}],
         }
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
             json.dump(config, file, indent=1)
@@ -296,7 +298,7 @@ class ApiServer(ChangeLog):
         try:
             headers = request.headers
             impersonation = headers.get("Impersonate-User", ""), headers.getall("Impersonate-Group", [])
-            request[_USER_KEY] = self.access.user(headers.get("Authorization", ""), *impersonation)
+            request[_USER_KEY] = self.access.authenticate(headers.get("Authorization", ""), *impersonation)
             is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)  # Clients discover all groups concurrently.
             await self.clock.wait_for_turn(f"{request.method} {request.path_qs}", takes_time=not is_group)
             response = await handler(request)
@@ -390,13 +392,19 @@ class ApiServer(ChangeLog):
         self, request: web.Request, request_target: RequestTarget, options: ResponseOptions
     ) -> web.Response:
         resource, method = request_target.resource, request.method
-        if method == "POST" and (resource.kind.endswith("Review") and resource.verbs == resources.CREATE):
+        if method == "POST" and (resource.kind.endswith("Review") and resource.verbs == resources.CREATE_VERBS):
             body = await _decode_request_body(request)
             spec = schemas.validate_object(self.objects.release, resource, body, unknown=options.warnings.append).get(
                 "spec", {}
             )
-            status = self.access.review(request[_USER_KEY], resource, spec)
-            review = {"apiVersion": resource.api, "kind": resource.kind, "metadata": {}, "spec": spec, "status": status}
+            status = self.access.review_status(request[_USER_KEY], resource, spec)
+            review = {
+                "apiVersion": resource.api_version,
+                "kind": resource.kind,
+                "metadata": {},
+                "spec": spec,
+                "status": status,
+            }
             return web.json_response(review, status=201)
         if method == "GET":
             if request_target.part == "scale":
@@ -405,7 +413,7 @@ class ApiServer(ChangeLog):
                 return web.json_response(self._requests.list_objects(request_target, options))
             item = self.objects.get(resource, request_target.namespace, request_target.name)
             return web.json_response(self._requests.format_object(resource, item, options))
-        verb = VERBS.get(method) if request_target.name or method != "DELETE" else "deletecollection"
+        verb = VERBS_BY_HTTP_METHOD.get(method) if request_target.name or method != "DELETE" else "deletecollection"
         is_placed = bool(request_target.namespace) is resource.namespaced
         is_placed &= method == "DELETE" or (method == "POST" and not request_target.part) is not bool(
             request_target.name
@@ -437,7 +445,7 @@ class ApiServer(ChangeLog):
         """Handle a write request, and return the HTTP status code and the response object."""
         text = await request.read()
         may_create = request.content_type == APPLY or (
-            request.method == "PUT" and request_target.resource in CREATED_BY_PUT
+            request.method == "PUT" and request_target.resource in KINDS_CREATED_BY_PUT
         )
         creates = may_create and not request_target.part and not self._requests.exists(request_target)
         if creates:
@@ -516,10 +524,10 @@ class ApiServer(ChangeLog):
             streams = [name for name in ("stdin", "stdout", "stderr") if options.is_true(name)]
             socket = SpdySocket(request, ["error", *streams, *(["resize"] if options.is_true("tty") else [])])
             await socket.prepare()
-        channels = Channels(socket, reads=options.is_true("stdin"))
+        channels = ExecChannels(socket, reads=options.is_true("stdin"))
         disconnected = asyncio.create_task(channels.disconnected.wait())
         work: Coroutine[Any, Any, int | None]
-        if options.is_true("tty") and argv in SHELLS:
+        if options.is_true("tty") and argv in SHELL_COMMANDS:
             work = run_interactive_shell(channels, shell, request_target.name)
         else:
             work = self._containers.run(shell, argv, channels.streams())
@@ -559,7 +567,7 @@ class ApiServer(ChangeLog):
                 sent = len(lines)
                 if not options.is_true("follow") or request_target.name not in self.cluster.kube.pods:
                     break
-                await asyncio.sleep(TICK)
+                await asyncio.sleep(TICK_SECONDS)
         except (ConnectionError, asyncio.CancelledError):
             return response
         await response.write_eof()
@@ -573,7 +581,7 @@ _USER_KEY = web.RequestKey[User]("user", User)
 async def _decode_request_body(request: web.Request) -> Any:
     """Decode a request body from JSON, YAML or the protobuf format that Go clients send."""
     text = await request.read()
-    if text.startswith(protobuf.MAGIC):
+    if text.startswith(protobuf.PROTOBUF_MAGIC):
         try:
             return protobuf.read(text)
         except (ValueError, TypeError, AttributeError, OverflowError) as error:
@@ -594,7 +602,7 @@ def _request_attributes(
     request: web.Request, request_target: RequestTarget, options: ResponseOptions
 ) -> RequestAttributes:
     """Return the RBAC attributes of a request (k8s.io/apiserver, pkg/endpoints/request/requestinfo.go)."""
-    verb, name = VERBS.get(request.method, request.method.lower()), request_target.name
+    verb, name = VERBS_BY_HTTP_METHOD.get(request.method, request.method.lower()), request_target.name
     if verb == "get" and options.is_true("watch"):
         verb = "watch"
     elif not name:

@@ -16,17 +16,17 @@ from harness.addons.lab.kube import schemas
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kube.requests import APPLY, JSON_PATCH
 
-PARAMETERS = ("dryRun", "fieldManager", "fieldValidation", "force")
+ADVERTISED_QUERY_PARAMETERS = ("dryRun", "fieldManager", "fieldValidation", "force")
 """Query parameters that kubectl sends only if the OpenAPI document lists them."""
-KIND = "x-kubernetes-group-version-kind"
+GROUP_VERSION_KIND_EXTENSION = "x-kubernetes-group-version-kind"
 _OPENAPI_INFO = {"title": "Kubernetes", "version": "lab"}
 SUBRESOURCE_GROUPS = {"Eviction": "policy", "Scale": "autoscaling", "TokenRequest": "authentication.k8s.io"}
 
 
-def discovery_response(objects: LabObjects, words: list[str]) -> Object | None:
-    """Return the response for the path segments ``words``, or None if they are not a discovery endpoint."""
+def discovery_response(objects: LabObjects, argv: list[str]) -> Object | None:
+    """Return the response for the path segments ``argv``, or None if they are not a discovery endpoint."""
     served, (major, minor) = objects.resources, objects.release
-    match words:
+    match argv:
         case ["version"]:
             built = {"gitVersion": f"v{major}.{minor}.0", "gitCommit": "simulated", "gitTreeState": "clean"}
             built |= {"buildDate": "2026-01-01T00:00:00Z", "goVersion": "none", "compiler": "none"}
@@ -36,7 +36,7 @@ def discovery_response(objects: LabObjects, words: list[str]) -> Object | None:
         case ["apis", *named] if len(named) < 2:
             groups: dict[str, Object] = {}
             for resource in (resource for resource in served if resource.group):
-                entry = {"groupVersion": resource.api, "version": resource.version}
+                entry = {"groupVersion": resource.api_version, "version": resource.version}
                 group = groups.setdefault(
                     resource.group, {"name": resource.group, "versions": [], "preferredVersion": entry}
                 )
@@ -45,7 +45,7 @@ def discovery_response(objects: LabObjects, words: list[str]) -> Object | None:
                 return {"kind": "APIGroupList", "apiVersion": "v1", "groups": [*groups.values()]}
             return {"kind": "APIGroup", "apiVersion": "v1", **groups[named[0]]} if named[0] in groups else None
         case ["api", _] | ["apis", _, _] if matching := [
-            resource for resource in served if resource.root.split("/")[1:] == words
+            resource for resource in served if resource.url_prefix.split("/")[1:] == argv
         ]:
             lines = list[Object]()
             for resource in matching:
@@ -68,13 +68,19 @@ def discovery_response(objects: LabObjects, words: list[str]) -> Object | None:
                         | ({"group": SUBRESOURCE_GROUPS[kind], "version": "v1"} if kind in SUBRESOURCE_GROUPS else {})
                     )
             lines.sort(key=lambda line: line["name"])
-            return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": matching[0].api, "resources": lines}
+            return {
+                "kind": "APIResourceList",
+                "apiVersion": "v1",
+                "groupVersion": matching[0].api_version,
+                "resources": lines,
+            }
         case ["openapi", "v2"]:
             return openapi_v2(objects)
         case ["openapi", "v3"]:
             return {
                 "paths": {
-                    resource.root[1:]: {"serverRelativeURL": f"/openapi/v3{resource.root}"} for resource in served
+                    resource.url_prefix[1:]: {"serverRelativeURL": f"/openapi/v3{resource.url_prefix}"}
+                    for resource in served
                 }
             }
         case ["openapi", "v3", *path]:
@@ -84,13 +90,20 @@ def discovery_response(objects: LabObjects, words: list[str]) -> Object | None:
 
 def openapi_v3(objects: LabObjects, root: str) -> Object | None:
     """Return the OpenAPI v3 document for the API group under ``root``, or None if the group does not exist."""
-    matching = [resource for resource in objects.resources if resource.root == root]
+    matching = [resource for resource in objects.resources if resource.url_prefix == root]
     if not matching:
         return None
 
     def patch(resource: Resource) -> Object:
-        kinds = [JSON_PATCH, patches.MERGE, APPLY, *([] if objects.definition(resource) else [patches.STRATEGIC])]
-        parameters = [{"name": name, "in": "query", "schema": {"type": "string"}} for name in PARAMETERS]
+        kinds = [
+            JSON_PATCH,
+            patches.MERGE_PATCH_TYPE,
+            APPLY,
+            *([] if objects.find_crd_version(resource) else [patches.STRATEGIC_MERGE_PATCH_TYPE]),
+        ]
+        parameters = [
+            {"name": name, "in": "query", "schema": {"type": "string"}} for name in ADVERTISED_QUERY_PARAMETERS
+        ]
         return {"parameters": parameters, "requestBody": {"content": {kind: {} for kind in kinds}}}
 
     types = {"schemas": _openapi_schemas(objects, matching, is_v2=False)}
@@ -99,7 +112,7 @@ def openapi_v3(objects: LabObjects, root: str) -> Object | None:
 
 def openapi_v2(objects: LabObjects) -> Object:
     """Return the OpenAPI v2 document, which Helm and kubectl up to 1.26 request."""
-    parameters = [{"name": name, "in": "query", "type": "string"} for name in PARAMETERS]
+    parameters = [{"name": name, "in": "query", "type": "string"} for name in ADVERTISED_QUERY_PARAMETERS]
     paths = _openapi_paths(objects.resources, lambda _one: {"parameters": parameters})
     types = _openapi_schemas(objects, objects.resources, is_v2=True)
     return {"swagger": "2.0", "info": _OPENAPI_INFO, "paths": paths, "definitions": types}
@@ -111,11 +124,11 @@ def _group_version_kind(resource: Resource) -> Object:
 
 def _openapi_paths(served: Iterable[Resource], patch: Callable[[Resource], Object]) -> Object:
     return {
-        f"{resource.root}{'/namespaces/{namespace}' * resource.namespaced}/{resource.name}/{{name}}": {
+        f"{resource.url_prefix}{'/namespaces/{namespace}' * resource.namespaced}/{resource.name}/{{name}}": {
             "patch" if "patch" in resource.verbs else "get": {
                 **patch(resource),
                 "responses": {},
-                KIND: _group_version_kind(resource),
+                GROUP_VERSION_KIND_EXTENSION: _group_version_kind(resource),
             }
         }
         for resource in served
@@ -148,18 +161,22 @@ def _openapi_schemas(objects: LabObjects, served: Iterable[Resource], *, is_v2: 
         return new | ({"$ref": f"#/{'definitions' if is_v2 else 'components/schemas'}/{name}"} if name else {})
 
     for resource in served:
-        version = objects.definition(resource)
+        version = objects.find_crd_version(resource)
         if version is None:
-            name = recorded["kinds"][f"{resource.api}/{resource.kind}"]
+            name = recorded["kinds"][f"{resource.api_version}/{resource.kind}"]
             convert({"$ref": name})
         else:
             name, schema = (
                 ".".join([*resource.group.split(".")[::-1], resource.version, resource.kind]),
                 version["schema"]["openAPIV3Schema"],
             )
-            head = {"apiVersion": {"type": "string"}, "kind": {"type": "string"}, "metadata": {"$ref": schemas.META}}
+            head = {
+                "apiVersion": {"type": "string"},
+                "kind": {"type": "string"},
+                "metadata": {"$ref": schemas.OBJECT_META_TYPE},
+            }
             definitions[name] = convert(schema | {"properties": schema.get("properties", {}) | head})
-        definitions[name][KIND] = [_group_version_kind(resource)]
+        definitions[name][GROUP_VERSION_KIND_EXTENSION] = [_group_version_kind(resource)]
     return definitions
 
 
@@ -169,7 +186,9 @@ def _openapi_schemas(objects: LabObjects, served: Iterable[Resource], *, is_v2: 
 def openapi_v2_protobuf(objects: LabObjects) -> bytes:
     """Encode the :func:`openapi_v2` document as protobuf, which Go clients request."""
     document = openapi_v2(objects)
-    encoded = (_encode_field(3, _encode_field(2, "query") + _encode_field(4, name)) for name in PARAMETERS)
+    encoded = (
+        _encode_field(3, _encode_field(2, "query") + _encode_field(4, name)) for name in ADVERTISED_QUERY_PARAMETERS
+    )
     parameters = b"".join(_encode_field(8, _encode_field(1, _encode_field(2, entry))) for entry in encoded)
     patched = {path: entry["patch"] for path, entry in document["paths"].items() if "patch" in entry}
     paths = _encode_named_parts(

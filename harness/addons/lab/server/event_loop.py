@@ -11,11 +11,11 @@ import selectors
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 
-Guard = Callable[[], AbstractContextManager[object]]
+LockFactory = Callable[[], AbstractContextManager[object]]
 
 
 class _Selector(selectors.DefaultSelector):
-    def __init__(self, guard: Guard) -> None:
+    def __init__(self, guard: LockFactory) -> None:
         super().__init__()
         self._guard = guard
         self._held: AbstractContextManager[object] = nullcontext()
@@ -33,7 +33,7 @@ class _Selector(selectors.DefaultSelector):
         super().close()
 
 
-def guarded_loop(guard: Guard) -> asyncio.AbstractEventLoop:
+def guarded_loop(guard: LockFactory) -> asyncio.AbstractEventLoop:
     """Create an event loop that holds ``guard``. The loop must run on a single thread."""
     # asyncio logs a warning for every write to a disconnected client, such as one that was killed during a watch.
     logging.getLogger("asyncio").setLevel(logging.ERROR)

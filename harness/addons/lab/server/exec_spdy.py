@@ -1,7 +1,7 @@
 """Serve exec requests over SPDY/3.1, which older Go clients use.
 
 Each channel has its own stream (SPDY draft 3; tools/remotecommand in client-go). The socket has the WebSocket interface
-that :class:`harness.addons.lab.server.exec_websocket.Channels` expects.
+that :class:`harness.addons.lab.server.exec_websocket.ExecChannels` expects.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from aiohttp import WSMsgType, web
 
 from harness.addons.lab.server.exec_websocket import CLOSE, RESIZE, STATUS, STDERR, STDIN, STDOUT
 
-NUMBERS = {"stdin": STDIN, "stdout": STDOUT, "stderr": STDERR, "error": STATUS, "resize": RESIZE}
+CHANNELS_BY_STREAM_TYPE = {"stdin": STDIN, "stdout": STDOUT, "stderr": STDERR, "error": STATUS, "resize": RESIZE}
 SYN_STREAM, SYN_REPLY, PING, FIN = 1, 2, 6, 1
-HELLO = (
+UPGRADE_RESPONSE = (
     b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n"
     b"X-Stream-Protocol-Version: v4.channel.k8s.io\r\n\r\n"
 )
-NAMES = (
+DICTIONARY_HEADER_NAMES = (
     "options,head,post,put,delete,trace,accept,accept-charset,accept-encoding,accept-language,accept-ranges,age,allow,"
     "authorization,cache-control,connection,content-base,content-encoding,content-language,content-length,"
     "content-location,content-md5,content-range,content-type,date,etag,expect,expires,from,host,if-match,"
@@ -31,7 +31,7 @@ NAMES = (
     "user-agent,vary,via,warning,www-authenticate,method,get,status,200 OK,version,HTTP/1.1,url,public,set-cookie,"
     "keep-alive,origin"
 )
-REST = (
+DICTIONARY_TAIL = (
     "100101201202205206300302303304305306307402405406407408409410411412413414415416417502504505203 Non-Authoritative "
     "Information204 No Content301 Moved Permanently400 Bad Request401 Unauthorized403 Forbidden404 Not Found500 "
     "Internal Server Error501 Not Implemented503 Service UnavailableJan Feb Mar Apr May Jun Jul Aug Sept Oct Nov Dec "
@@ -39,7 +39,10 @@ REST = (
     "application/xhtml+xml,text/plain,text/javascript,publicprivatemax-age=gzip,deflate,sdchcharset=utf-8charset="
     "iso-8859-1,utf-,*,enq=0."
 )
-DICTIONARY = b"".join(len(name).to_bytes(4) + name.encode() for name in NAMES.split(",")) + REST.encode()
+ZLIB_DICTIONARY = (
+    b"".join(len(name).to_bytes(4) + name.encode() for name in DICTIONARY_HEADER_NAMES.split(","))
+    + DICTIONARY_TAIL.encode()
+)
 """The zlib dictionary for header compression (section 2.6.10.1 of the draft)."""
 
 
@@ -58,11 +61,11 @@ class SpdySocket:
         self._complete = asyncio.Event()
         self._messages: asyncio.Queue[Message | None] = asyncio.Queue()
         self._unread = b""
-        self._reader, self._writer = zlib.decompressobj(zdict=DICTIONARY), zlib.compressobj(zdict=DICTIONARY)
+        self._reader, self._writer = zlib.decompressobj(zdict=ZLIB_DICTIONARY), zlib.compressobj(zdict=ZLIB_DICTIONARY)
 
     async def prepare(self) -> None:
         """Wait until the client has opened all its streams."""
-        self._write(HELLO)
+        self._write(UPGRADE_RESPONSE)
         self._request.protocol.set_parser(self)  # type: ignore[arg-type]
         await self._complete.wait()
 
@@ -111,7 +114,7 @@ class SpdySocket:
             self._send_frame(first, flags, data)
         elif kind == SYN_STREAM:
             name = re.search(rb"streamtype\0\0\0.(\w+)", self._reader.decompress(data[10:]))
-            self._streams[NUMBERS[name[1].decode()] if name else RESIZE] = int.from_bytes(data[:4])
+            self._streams[CHANNELS_BY_STREAM_TYPE[name[1].decode()] if name else RESIZE] = int.from_bytes(data[:4])
             nothing = self._writer.compress(bytes(4)) + self._writer.flush(zlib.Z_SYNC_FLUSH)
             self._send_frame(0x80030000 | SYN_REPLY, 0, data[:4] + nothing)
             if len(self._streams) == len(self._channels):

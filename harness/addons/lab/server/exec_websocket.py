@@ -24,7 +24,7 @@ INTERRUPT, END, BACKSPACE = "\x03", "\x04", ("\x7f", "\b")
 """Terminal control characters."""
 
 
-class Channels:
+class ExecChannels:
     """The server side of the exec channels on a WebSocket or a compatible socket.
 
     The ``disconnected`` event is set when the client disconnects.
@@ -49,12 +49,12 @@ class Channels:
         """Return the next chunk of standard input, or None at the end of the input."""
         return await self._input.get()
 
-    async def read(self, enough: int = 0) -> bytes:
-        """Read all standard input, or stop after at least ``enough`` bytes, because clients may leave it open."""
+    async def read(self, min_bytes: int = 0) -> bytes:
+        """Read all standard input, or stop after at least ``min_bytes`` bytes, because clients may leave it open."""
         content = b""
         while self._reads and (data := await self._input.get()) is not None:
             content += data
-            if enough and len(content) >= enough:
+            if min_bytes and len(content) >= min_bytes:
                 break
         return content
 
@@ -101,7 +101,7 @@ class Channels:
         self.disconnected.set()
 
 
-async def run_interactive_shell(channels: Channels, shell: Shell, host: str) -> int:
+async def run_interactive_shell(channels: ExecChannels, shell: Shell, host: str) -> int:
     """Run an interactive shell (``kubectl exec -it POD -- bash``) and return its exit code.
 
     Echo the input and run it line by line until ``exit`` or Ctrl-D.
@@ -123,12 +123,12 @@ async def run_interactive_shell(channels: Channels, shell: Shell, host: str) -> 
                 echo(b"\n")
                 line, command = "", line.strip()
                 if command.split(maxsplit=1)[:1] == ["exit"]:
-                    return int(command[4:].strip() or shell.last)
-                shell.last = await shell.run(command, streams) if command else shell.last
+                    return int(command[4:].strip() or shell.last_exit_code)
+                shell.last_exit_code = await shell.run(command, streams) if command else shell.last_exit_code
                 show_prompt()
             elif char == END and not line:
                 echo(b"exit\n")
-                return shell.last
+                return shell.last_exit_code
             elif char == INTERRUPT:
                 echo(b"^C\n")
                 line = ""
@@ -139,4 +139,4 @@ async def run_interactive_shell(channels: Channels, shell: Shell, host: str) -> 
             elif char.isprintable():
                 line += char
                 echo(char.encode())
-    return shell.last
+    return shell.last_exit_code

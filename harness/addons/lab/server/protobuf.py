@@ -12,15 +12,15 @@ from typing import Any
 
 from fake_kube.objects import Object
 
-Fields = dict[int, tuple[str, str]]
+FieldsByNumber = dict[int, tuple[str, str]]
 
-MAGIC = b"k8s\0"
+PROTOBUF_MAGIC = b"k8s\0"
 """The prefix of a protobuf body. A runtime.Unknown follows (k8s.io/apimachinery, pkg/runtime/generated.proto)."""
 
 
 @cache
-def messages() -> dict[str, Fields]:
-    """Load ``messages.txt``, which maps the field numbers of each message to their names and types."""
+def load_message_definitions() -> dict[str, FieldsByNumber]:
+    """Load ``load_message_definitions.txt``, which maps the field numbers of each message to their names and types."""
     by_name = {}
     text = resources.files("harness.addons.lab.server").joinpath("messages.txt").read_text(encoding="utf-8")
     for line in text.splitlines():
@@ -32,14 +32,16 @@ def messages() -> dict[str, Fields]:
 
 
 def read(body: bytes) -> Object:
-    """Decode a request body. Raise ValueError if its kind is not in ``messages.txt`` or the body is malformed."""
-    outer = dict(_decode_fields(body.removeprefix(MAGIC)))
+    """Decode a request body. Raise ValueError if its kind is not in ``load_message_definitions.txt`` or the body is
+    malformed.
+    """
+    outer = dict(_decode_fields(body.removeprefix(PROTOBUF_MAGIC)))
     type_meta = {
         number: str(value, "utf-8") for number, value in _decode_fields(outer.get(1, b"")) if isinstance(value, bytes)
     }
     api, kind = type_meta.get(1, ""), type_meta.get(2, "")
     group = api.partition("/")[0].partition(".")[0] if "/" in api else "core"
-    name = next((candidate for candidate in (f"{group}.{kind}", kind) if candidate in messages()), None)
+    name = next((candidate for candidate in (f"{group}.{kind}", kind) if candidate in load_message_definitions()), None)
     if name is None:
         raise ValueError(f"unsupported kind {kind!r} in {api}")
     return {"apiVersion": api, "kind": kind, **_decode_message(name, outer.get(2, b""))}
@@ -75,7 +77,7 @@ def _decode_fields(data: Any) -> Iterator[tuple[int, Any]]:
 
 
 def _decode_message(name: str, data: bytes) -> Object:
-    fields, result = messages()[name], dict[str, Any]()
+    fields, result = load_message_definitions()[name], dict[str, Any]()
     for number, value in _decode_fields(data):
         field, kind = fields.get(number, ("", ""))
         base_type = kind.strip("[]{}?")

@@ -19,9 +19,9 @@ from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import Store
 
-RBAC = "rbac.authorization.k8s.io"
+RBAC_API_GROUP = "rbac.authorization.k8s.io"
 MASTERS, AUTHENTICATED = "system:masters", "system:authenticated"
-ACCOUNT = "system:serviceaccount:"
+SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 
 
 class User(NamedTuple):
@@ -32,7 +32,7 @@ class User(NamedTuple):
     @staticmethod
     def with_default_groups(name: str, groups: Sequence[str] = (), uid: str = "") -> User:
         """Create a user with the groups that an API server adds automatically."""
-        if name.startswith(ACCOUNT) and not groups:
+        if name.startswith(SERVICE_ACCOUNT_PREFIX) and not groups:
             groups = ["system:serviceaccounts", f"system:serviceaccounts:{name.split(':')[2]}"]
         return User(name, tuple(dict.fromkeys([*groups, AUTHENTICATED])), uid)
 
@@ -65,10 +65,10 @@ class RequestAttributes(NamedTuple):
             and self.name in (rule.get("resourceNames") or [self.name])
         )
 
-    def refusal(self, why: str) -> Refusal:
+    def forbidden_error(self, reason: str) -> Refusal:
         if self.resource.startswith("/"):
-            return Refusal(403, "Forbidden", f"forbidden: {why}")
-        return answers.forbidden(Resource(self.resource.partition("/")[0], "", self.group), self.name, why)
+            return Refusal(403, "Forbidden", f"forbidden: {reason}")
+        return answers.forbidden(Resource(self.resource.partition("/")[0], "", self.group), self.name, reason)
 
     def __str__(self) -> str:
         if self.resource.startswith("/"):
@@ -97,7 +97,7 @@ class AccessControl:
 
     def token_for(self, namespace: str, name: str, uid: str = "") -> str:
         """Issue a ServiceAccount token. If ``uid`` is given, the token is valid only while that object exists."""
-        return self._issue_token(User.with_default_groups(f"{ACCOUNT}{namespace}:{name}", uid=uid))
+        return self._issue_token(User.with_default_groups(f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}", uid=uid))
 
     def _find_token_user(self, token: str) -> User | None:
         user = self._users.get(token)
@@ -106,7 +106,7 @@ class AccessControl:
         account = self._store.find("ServiceAccount", *user.name.split(":")[2:])
         return user if account is not None and account["metadata"]["uid"] == user.uid else None
 
-    def user(self, authorization: str, name: str = "", groups: Sequence[str] = ()) -> User:
+    def authenticate(self, authorization: str, name: str = "", groups: Sequence[str] = ()) -> User:
         """Authenticate an Authorization header and return its user, or the impersonated user ``name``.
 
         Raise :class:`Refusal` if the token is invalid or the impersonation is not allowed.
@@ -117,7 +117,7 @@ class AccessControl:
             raise Refusal(401, "Unauthorized", "Unauthorized")
         if not name:
             return user
-        if name.startswith(ACCOUNT) and name.count(":") == 3:
+        if name.startswith(SERVICE_ACCOUNT_PREFIX) and name.count(":") == 3:
             self.check(user, RequestAttributes("impersonate", "serviceaccounts", "", *name.split(":")[2:]))
         else:
             self.check(user, RequestAttributes("impersonate", "users", name=name))
@@ -147,7 +147,7 @@ class AccessControl:
             for subject in binding.get("subjects") or ():
                 subject_namespace = subject.get("namespace") or binding["metadata"].get("namespace")
                 name = (
-                    f"{ACCOUNT}{subject_namespace}:{subject['name']}"
+                    f"{SERVICE_ACCOUNT_PREFIX}{subject_namespace}:{subject['name']}"
                     if subject["kind"] == "ServiceAccount"
                     else subject["name"]
                 )
@@ -159,17 +159,17 @@ class AccessControl:
         bound = (self._role_rules(binding["roleRef"], namespace) for binding, _ in self._bindings(user, namespace))
         return [rule for rules in bound for rule in rules or ()]
 
-    def authorize(self, user: User, act: RequestAttributes) -> Object:
+    def authorize(self, user: User, attributes: RequestAttributes) -> Object:
         """Authorize an action, and return the result as the status of a SubjectAccessReview."""
         if MASTERS in user.groups:
             return {"allowed": True}
         missing = ""
-        for binding, subject in self._bindings(user, act.namespace):
+        for binding, subject in self._bindings(user, attributes.namespace):
             role = binding["roleRef"]
-            rules = self._role_rules(role, act.namespace)
+            rules = self._role_rules(role, attributes.namespace)
             if rules is None:
-                missing = f'RBAC: {role["kind"].lower()}.{RBAC} "{role["name"]}" not found'
-            elif any(map(act.matches, rules)):
+                missing = f'RBAC: {role["kind"].lower()}.{RBAC_API_GROUP} "{role["name"]}" not found'
+            elif any(map(attributes.matches, rules)):
                 names = [
                     "/".join(filter(None, (entry["name"], entry.get("namespace"))))
                     for entry in (binding["metadata"], subject)
@@ -178,23 +178,28 @@ class AccessControl:
                 return {"allowed": True, "reason": f'RBAC: allowed by {by} to {subject["kind"]} "{names[1]}"'}
         return {"allowed": False, **({"reason": missing} if missing else {})}
 
-    def check(self, user: User, act: RequestAttributes) -> None:
-        """Record the denial and raise :class:`Refusal` (403) if ``user`` is not allowed to perform ``act``."""
-        result = self.authorize(user, act)
+    def check(self, user: User, attributes: RequestAttributes) -> None:
+        """Record the denial and raise :class:`Refusal` (403) if ``user`` is not allowed to perform ``attributes``."""
+        result = self.authorize(user, attributes)
         if not result["allowed"]:
-            self.refused[user.name, act] = None
-            raise act.refusal(": ".join(filter(None, (f'User "{user.name}" cannot {act}', result.get("reason")))))
+            self.refused[user.name, attributes] = None
+            raise attributes.forbidden_error(
+                ": ".join(filter(None, (f'User "{user.name}" cannot {attributes}', result.get("reason"))))
+            )
 
     def check_grant(self, user: User, resource: Resource, namespace: str, item: Object) -> None:
         """Reject a role or binding that grants permissions the user lacks, unless they may ``escalate`` or ``bind``."""
-        if resource.group != RBAC:
+        if resource.group != RBAC_API_GROUP:
             return
         name, role = item["metadata"].get("name", ""), item.get("roleRef")
         if role is None:
-            rules, override = item.get("rules"), RequestAttributes("escalate", resource.name, RBAC, namespace, name)
+            rules, override = (
+                item.get("rules"),
+                RequestAttributes("escalate", resource.name, RBAC_API_GROUP, namespace, name),
+            )
         else:
             rules = self._role_rules(role, namespace)
-            override = RequestAttributes("bind", f"{role['kind'].lower()}s", RBAC, namespace, role["name"])
+            override = RequestAttributes("bind", f"{role['kind'].lower()}s", RBAC_API_GROUP, namespace, role["name"])
         if self.authorize(user, override)["allowed"]:
             return
         held, missing = self._rules(user, namespace), dict[str, list[str]]()
@@ -214,7 +219,7 @@ class AccessControl:
 
     # -- reviews ----------------------------------------------------------------------------------------------------
 
-    def review(self, user: User, resource: Resource, spec: Object) -> Object:
+    def review_status(self, user: User, resource: Resource, spec: Object) -> Object:
         """Return the status for an authentication.k8s.io or authorization.k8s.io review that ``user`` submits."""
         if resource.kind == "SelfSubjectReview":
             return {"userInfo": user.info}

@@ -30,8 +30,8 @@ from harness.addons.lab.shell.expressions import (
     Parser,
     SyntaxTree,
     apply_printf,
-    number,
-    regex,
+    to_number,
+    translate_posix_regex,
     unescape,
 )
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes
@@ -46,14 +46,14 @@ from harness.addons.lab.shell.interpreter import (
     Unknown,
 )
 
-DISK = 100 << 20
+DISK_SIZE_KIB = 100 << 20
 """The disk size of each node, in KiB."""
 
-GZIPPED = b"\x1f\x8b"
+GZIP_MAGIC = b"\x1f\x8b"
 """The magic number of a gzip file."""
 
 
-def split_options(words: list[str], valued: str = "", plain: str | None = None) -> tuple[dict[str, str], list[str]]:
+def split_options(argv: list[str], valued: str = "", plain: str | None = None) -> tuple[dict[str, str], list[str]]:
     """Split arguments into options, keyed by letter or long name, and positional arguments.
 
     ``valued`` lists the letters that take a value. The values of a repeated option are joined with newlines. If
@@ -61,7 +61,7 @@ def split_options(words: list[str], valued: str = "", plain: str | None = None) 
     """
     options: dict[str, str] = {}
     rest: list[str] = []
-    remaining = iter(words)
+    remaining = iter(argv)
     for word in remaining:
         if word == "--":
             rest += remaining
@@ -78,7 +78,7 @@ def split_options(words: list[str], valued: str = "", plain: str | None = None) 
         else:
             rest.append(word)
     if plain is not None and {*options} - {*valued, *plain}:
-        raise Unknown(f"{' '.join(words)}: options not supported by the lab")
+        raise Unknown(f"{' '.join(argv)}: options not supported by the lab")
     return options, rest
 
 
@@ -312,7 +312,13 @@ async def grep(call: ProgramCall) -> int:
     if "e" not in options and not rest:
         return call.fail("usage: grep [OPTION]... PATTERNS [FILE]...", 2)
     patterns = (options["e"] if "e" in options else rest.pop(0)).split("\n")
-    to_regex = re.escape if "F" in options else str if "P" in options else partial(regex, extended="E" in options)
+    to_regex = (
+        re.escape
+        if "F" in options
+        else str
+        if "P" in options
+        else partial(translate_posix_regex, extended="E" in options)
+    )
     template = "^(?:{})$" if "x" in options else r"(?<!\w)(?:{})(?!\w)" if "w" in options else "{}"
     before, _, kept = template.format("|".join(map(to_regex, patterns))).rpartition(r"\K")
     compiled = re.compile(f"{before}(?P<kept>{kept})", re.I if "i" in options else 0)
@@ -347,7 +353,7 @@ async def sed(call: ProgramCall) -> int:
     script = options["e"] if "e" in options else rest.pop(0)
     commands, to_regex = (
         [*_SED_COMMAND_PATTERN.finditer(script)],
-        partial(regex, extended=bool({"E", "r"} & options.keys())),
+        partial(translate_posix_regex, extended=bool({"E", "r"} & options.keys())),
     )
     if "".join(edit[0] for edit in commands) != script:
         raise Unknown(f"sed {script}: not supported by the lab")
@@ -370,7 +376,7 @@ async def sed(call: ProgramCall) -> int:
             verb = edit["verb"]
             if not verb:
                 new = re.sub(r"\\([^\dnt\\])|&", lambda match: match[1] or r"\g<0>", edit["new"])
-                call.shell.spend(len(line) * len(new) // 8)
+                call.shell.check_size_limits(len(line) * len(new) // 8)
                 line, count = re.subn(to_regex(edit["old"]), new, line, count="g" not in edit["flags"])
                 verb = "p" if count and "p" in edit["flags"] else ""
             output += [line] * (verb == "p")
@@ -390,13 +396,15 @@ async def awk(call: ProgramCall) -> int:
     options, (text, *paths) = split_options(call.words, "Fv", "")
     assignments = dict(unescape(assignment).partition("=")[::2] for assignment in options.get("v", "").split("\n"))
     variables = {"FS": unescape(options.get("F", " ")), "OFS": " ", "ORS": "\n", **assignments}
-    evaluator, parser, code = Evaluator(variables, call.shell.spend, whole=False), Parser(text), 0
+    evaluator, parser, code = Evaluator(variables, call.shell.check_size_limits, whole=False), Parser(text), 0
     rules: dict[str, list[SyntaxTree]] = {"BEGIN": [], "": [], "END": []}
     while parser.next:
-        if not parser.accept(";", "\n"):
-            when = parser.accept("BEGIN", "END")
-            condition = ("value", 1.0) if parser.next == "{" else parser.expression()
-            rules[when].append(("?", condition, parser.statement() if parser.next == "{" else ("print",), ("block",)))
+        if not parser.accept_token(";", "\n"):
+            when = parser.accept_token("BEGIN", "END")
+            condition = ("value", 1.0) if parser.next == "{" else parser.parse_expression()
+            rules[when].append(
+                ("?", condition, parser.parse_statement() if parser.next == "{" else ("print",), ("block",))
+            )
     lines, consumed = await _read_lines(call, paths) if rules[""] or rules["END"] else [], 0
     for part in ([("BEGIN", ""), *(("", line) for line in lines)], [("END", "")]):
         for index, (when, line) in enumerate(part):
@@ -404,7 +412,7 @@ async def awk(call: ProgramCall) -> int:
                 variables["NR"], consumed = str(index), consumed + len(line) + 1
                 evaluator.begin_line(line)
             try:
-                evaluator.value(("block", *rules[when]))
+                evaluator.evaluate(("block", *rules[when]))
             except Left as jump:
                 if jump.args[0] == "exit":
                     code, call.shell.watcher.taken = jump.args[1], consumed
@@ -492,7 +500,7 @@ async def sort(call: ProgramCall) -> int:
     lines = sorted(await _read_lines(call, paths))
     if "V" in options:
         lines.sort(key=lambda line: re.sub(r"\d+", lambda digits: digits[0].zfill(20), line))
-    lines.sort(key=number if "n" in options else lambda _: 0)
+    lines.sort(key=to_number if "n" in options else lambda _: 0)
     lines = lines[::-1] if "r" in options else lines
     return call.write_lines(dict.fromkeys(lines) if "u" in options else lines)
 
@@ -513,7 +521,7 @@ async def seq(call: ProgramCall) -> int:
     *leading, last = map(int, call.words)
     first, step = [*leading, 1, 1][:2]
     numbers = range(first, last + (1 if step > 0 else -1), step)
-    call.shell.spend(8 * len(numbers))
+    call.shell.check_size_limits(8 * len(numbers))
     return call.write_lines(numbers)
 
 
@@ -522,7 +530,7 @@ async def tee(call: ProgramCall) -> int:
     call.streams.out(content := await call.streams.read())
     for path in (path for path in paths if not path.startswith("/dev/")):
         before = as_bytes(files.read(path)) if "a" in options and files.is_file(path) else b""
-        call.shell.spend(len(content) // 16)
+        call.shell.check_size_limits(len(content) // 16)
         files.write(path, before + content)
     return 0
 
@@ -532,7 +540,11 @@ async def tr(call: ProgramCall) -> int:
     text, ascii_chars = (await call.streams.read()).decode(errors="replace"), "".join(map(chr, range(128)))
     spans = r"\[:\w+:\]|[^-]-[^-]"
     old, new = (
-        re.sub(spans, lambda span: "".join(re.findall(regex(f"[{span[0]}]"), ascii_chars)), unescape(charset))
+        re.sub(
+            spans,
+            lambda span: "".join(re.findall(translate_posix_regex(f"[{span[0]}]"), ascii_chars)),
+            unescape(charset),
+        )
         for charset in [*rest, ""][:2]
     )
     text = text.translate(str.maketrans(old, new.ljust(len(old), new[-1])[: len(old)]) if new else {})
@@ -557,7 +569,7 @@ async def gzip_(call: ProgramCall) -> int:
     content = await _read_input(call, paths)
     if "d" not in options:
         content = gzip.compress(content, mtime=0)
-    elif content[:2] == GZIPPED:
+    elif content[:2] == GZIP_MAGIC:
         content = gzip.decompress(content)
     else:
         return call.fail(f"{paths[0] if paths else 'stdin'}: not in gzip format")
@@ -570,7 +582,7 @@ async def gunzip(call: ProgramCall) -> int:
     files = call.shell.files
     for path in split_options(call.words)[1]:
         content = await _read_input(call, [path])
-        if content[:2] != GZIPPED or not path.endswith(".gz"):
+        if content[:2] != GZIP_MAGIC or not path.endswith(".gz"):
             return call.fail(f"{path}: not in gzip format")
         files.write(path.removesuffix(".gz"), gzip.decompress(content))
         files.remove(path)
@@ -581,8 +593,12 @@ async def df(call: ProgramCall) -> int:
     """Implement ``df``. Every disk is reported as half full."""
     options, paths = split_options(call.words, valued="B")
     if options.get("output") == "avail":
-        return call.write_lines(["Avail", DISK // 2 // int(options.get("B", "1K").removesuffix("K"))])
-    size, half = (f"{DISK >> 20}G", f"{DISK >> 21}G") if "h" in options else (DISK, DISK // 2)
+        return call.write_lines(["Avail", DISK_SIZE_KIB // 2 // int(options.get("B", "1K").removesuffix("K"))])
+    size, half = (
+        (f"{DISK_SIZE_KIB >> 20}G", f"{DISK_SIZE_KIB >> 21}G")
+        if "h" in options
+        else (DISK_SIZE_KIB, DISK_SIZE_KIB // 2)
+    )
     call.write(f"Filesystem {'Size' if 'h' in options else '1K-blocks'} Used Available Use% Mounted on\n")
     return call.write_lines(f"/dev/sda1 {size} {half} {half} 50% {path}" for path in paths or ["/"])
 
@@ -621,7 +637,7 @@ async def printf(call: ProgramCall) -> int:
     count, text = len(values), apply_printf(unescape(template), values)
     while 0 < len(values) < count:
         text += apply_printf(unescape(template), values)
-        call.shell.spend(0, len(text))
+        call.shell.check_size_limits(0, len(text))
     call.shell.variables |= {name: text} if name else {}
     call.write("" if name else text)
     return 0
@@ -706,7 +722,9 @@ async def set_(call: ProgramCall) -> int:
 
 async def exit_(call: ProgramCall) -> int:
     """Implement ``exit`` and ``return``."""
-    raise (Ended if call.name == "exit" else Returned)(int(call.words[0]) % 256 if call.words else call.shell.last)
+    raise (Ended if call.name == "exit" else Returned)(
+        int(call.words[0]) % 256 if call.words else call.shell.last_exit_code
+    )
 
 
 async def loop_control(call: ProgramCall) -> int:
@@ -779,7 +797,7 @@ async def sudo(call: ProgramCall) -> int:
         args = args[2 if args[0] in valued else 1 :]
     args = args[call.name == "flock" :]
     if not args:
-        exported = (name for name in inner.variables if call.name == "env" and name not in inner.private)
+        exported = (name for name in inner.variables if call.name == "env" and name not in inner.unexported_variables)
         return call.write_lines(f"{name}={inner.variables[name]}" for name in exported)
     return await inner.call(["sh", *args] if args[0] == "-c" else args, call.streams, functions=False)
 
@@ -837,8 +855,10 @@ async def inner_shell(call: ProgramCall) -> int:
         origin = outer.files.absolute(name), 1
     else:
         text, name, rest = (await call.streams.read()).decode(errors="replace"), call.name, args
-    variables = {name: value for name, value in outer.variables.items() if name not in outer.private}
-    inner = Shell(outer.programs, copy(outer.files), variables, outer.note, rest, name=name, watcher=outer.watcher)
+    variables = {name: value for name, value in outer.variables.items() if name not in outer.unexported_variables}
+    inner = Shell(
+        outer.programs, copy(outer.files), variables, outer.record_unsupported, rest, name=name, watcher=outer.watcher
+    )
     inner.options = frozenset({"pipefail" if flag == "P" else flag for flag in flags})
     inner.place, inner.frames, inner.loops, inner.captured = outer.place, outer.frames, outer.loops, outer.captured
     inner.is_sub = outer.is_sub or not origin[1]

@@ -15,7 +15,7 @@ from typing import Protocol
 from tree_sitter import Node
 
 from harness.addons.cmdline import bash_grammar as grammar
-from harness.addons.lab.shell.expressions import Evaluator, Parser, Unknown, number, regex, unescape
+from harness.addons.lab.shell.expressions import Evaluator, Parser, Unknown, to_number, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import ProcessFiles
 
 _MARK_QUOTED_TABLE = {ord(sign): 0xF000 + ord(sign) for sign in "*?[]{},\\^$.|+()/"}
@@ -44,18 +44,18 @@ class Scope(Protocol):
     files: ProcessFiles
     variables: dict[str, str]
     arrays: dict[str, dict[str, str]]
-    by_names: frozenset[str]
+    associative_arrays: frozenset[str]
 
     def values(self, name: str) -> Mapping[str, str]: ...
     def missing(self, name: str) -> str: ...
-    def spend(self, size: int, length: int = 0) -> None: ...
+    def check_size_limits(self, size: int, length: int = 0) -> None: ...
 
 
-def unmark(text: str) -> str:
+def remove_quote_marks(text: str) -> str:
     return text.translate(_UNMARK_TABLE)
 
 
-def pattern(text: str, *, stars: bool = True) -> str:
+def glob_to_regex(text: str, *, stars: bool = True) -> str:
     """Convert the result of :meth:`WordExpander.expand_marked` to a Python regular expression.
 
     The text is a glob pattern if ``stars`` is true, and a regular expression otherwise.
@@ -64,9 +64,9 @@ def pattern(text: str, *, stars: bool = True) -> str:
     def part(match: re.Match[str]) -> str:
         token = match[0]
         if token[1:]:
-            return regex(unmark(re.sub(r"^\[!", "[^", token)))
-        if stars or token != unmark(token):
-            return {"*": ".*", "?": "."}.get(token) or re.escape(unmark(token))
+            return translate_posix_regex(remove_quote_marks(re.sub(r"^\[!", "[^", token)))
+        if stars or token != remove_quote_marks(token):
+            return {"*": ".*", "?": "."}.get(token) or re.escape(remove_quote_marks(token))
         return token
 
     return "(?s)" + re.sub(r"\[[!^]?\]?(?:\[:\w+:\]|[^]])*\]|[\s\S]", part, text)
@@ -78,25 +78,27 @@ class WordExpander:
     def __init__(self, shell: Scope, said: Callable[[Node], Awaitable[str]]) -> None:
         self._shell, self._substitute = shell, said
 
-    async def fields(self, nodes: Iterable[Node]) -> list[str]:
+    async def expand_fields(self, nodes: Iterable[Node]) -> list[str]:
         result = list[str]()
         for node in nodes:
             for text in islice(_expand_braces(await self.expand_marked(node)), MAX_BRACE_WORDS):
-                self._shell.spend(len(text) + 200 * text.count(_GAP))
+                self._shell.check_size_limits(len(text) + 200 * text.count(_GAP))
                 for field in filter(None, text.split(_GAP)):
                     folder, name = posixpath.split(field)
-                    files, folder, names = self._shell.files, unmark(folder), list[str]()
+                    files, folder, names = self._shell.files, remove_quote_marks(folder), list[str]()
                     if re.search(r"[*?]|\[[^]]{1,9}\]", name) and '"' not in name and files.is_folder(folder or "."):
                         entries = (entry for entry in files.names(folder or ".") if entry[0] != "." or name[0] == ".")
                         names = [
-                            posixpath.join(folder, entry) for entry in entries if re.fullmatch(pattern(name), entry)
+                            posixpath.join(folder, entry)
+                            for entry in entries
+                            if re.fullmatch(glob_to_regex(name), entry)
                         ]
-                    result += names or [unmark(field)]
+                    result += names or [remove_quote_marks(field)]
         return result
 
     async def text(self, node: Node | None) -> str:
         """Expand a word without field splitting or globbing, as in an assignment."""
-        return unmark(await self.expand_marked(node, quoted=True)) if node is not None else ""
+        return remove_quote_marks(await self.expand_marked(node, quoted=True)) if node is not None else ""
 
     async def expand_marked(self, node: Node, *, quoted: bool = False, splits: bool = True) -> str:
         text, kind = grammar.node_source(node), node.type
@@ -117,7 +119,7 @@ class WordExpander:
         else:
             text = re.sub(r"^~(?=/|$)", "/root", text)
             return re.sub(r"\\(?:\n|(.))", lambda match: (match[1] or "").translate(_MARK_QUOTED_TABLE), text)
-        self._shell.spend(sum(len(value) + 20 for value in values))
+        self._shell.check_size_limits(sum(len(value) + 20 for value in values))
         if quoted:
             return _GAP.join(_QUOTES + value.translate(_MARK_QUOTED_TABLE) for value in values)
         separators = self._shell.variables.get("IFS", " \t\n") * splits
@@ -138,7 +140,7 @@ class WordExpander:
             result += text + (
                 await self.expand_marked(child, quoted=quoted or bool(escapable), splits=splits) if child else ""
             )
-            self._shell.spend(0, len(result))
+            self._shell.check_size_limits(0, len(result))
             offset = child.end_byte - node.start_byte if child else offset
         return result or _QUOTES * (b"@" not in data)
 
@@ -161,16 +163,18 @@ class WordExpander:
         return result
 
     async def evaluate_arithmetic(self, text: str) -> int:
-        parser = Parser(re.sub(r"\b10#", "", unmark(await self.expand_text(text))).strip() or "0")
-        tree = parser.expression()
+        parser = Parser(re.sub(r"\b10#", "", remove_quote_marks(await self.expand_text(text))).strip() or "0")
+        tree = parser.parse_expression()
         if parser.next:
             raise Unknown(f"{text[:80]}: not supported by the built-in shell")
-        return int(number(Evaluator(self._shell.variables, self._shell.spend, whole=True).value(tree)))
+        return int(
+            to_number(Evaluator(self._shell.variables, self._shell.check_size_limits, whole=True).evaluate(tree))
+        )
 
-    async def key(self, name: str, index: str) -> str:
+    async def evaluate_subscript(self, name: str, index: str) -> str:
         """Evaluate the subscript ``index`` of the array ``name`` and return the element's key."""
-        if name in self._shell.by_names:
-            return unmark(await self.expand_text(index))
+        if name in self._shell.associative_arrays:
+            return remove_quote_marks(await self.expand_text(index))
         position = await self.evaluate_arithmetic(index)
         return str(position if position >= 0 else position + len(self._shell.arrays.get(name, ())))
 
@@ -185,13 +189,13 @@ class WordExpander:
             name = "".join(shell.values(name).values())
         elements = shell.values(name)
         if not all_marker:
-            key = await self.key(name, index) if index else "0"
+            key = await self.evaluate_subscript(name, index) if index else "0"
             elements = {key: elements[key]} if key in elements else {}
         values = [*elements] if prefix == "!" and all_marker else [*elements.values()]
         if operator[-1:] in ("-", "=", "+", "?"):
             is_set = any(values) if operator[0] == ":" else bool(values)
             if is_set is (operator[-1] == "+"):
-                values = unmark((await self.expand_text(operand)).replace(_GAP, "\0")).split("\0")
+                values = remove_quote_marks((await self.expand_text(operand)).replace(_GAP, "\0")).split("\0")
                 if operator[-1] == "?":
                     raise Unset(f"{name}: {values[0] or 'parameter null or not set'}")
                 shell.variables |= {name: values[0]} if operator[-1] == "=" else {}
@@ -220,15 +224,18 @@ class WordExpander:
             return [value.upper() if operator == "^^" else value.lower() for value in values]
         if operator[:1] == "/":
             old, new = [*re.split(r"(?<!\\)/", operand, maxsplit=1), ""][:2]
-            expression, new = pattern(await self.expand_text(old.lstrip("#%")))[4:], unmark(await self.expand_text(new))
+            expression, new = (
+                glob_to_regex(await self.expand_text(old.lstrip("#%")))[4:],
+                remove_quote_marks(await self.expand_text(new)),
+            )
             expression = {"#": f"^{expression}", "%": f"{expression}$"}.get(old[:1], expression)
-            self._shell.spend(len(new) * sum(len(re.findall(expression, value)) for value in values))
+            self._shell.check_size_limits(len(new) * sum(len(re.findall(expression, value)) for value in values))
             return [
                 re.sub(expression, lambda _: new, value, count=operator == "/") if old else value for value in values
             ]
         if operator[:1] not in ("%", "#"):
             return values
-        expression = pattern(await self.expand_text(operand))[4:]
+        expression = glob_to_regex(await self.expand_text(operand))[4:]
         lazy = expression.replace(".*", ".*?")
         capture = {"#": f"{lazy}(.*)", "##": f"{expression}(.*)", "%": f"(.*){expression}", "%%": f"(.*?){expression}"}[
             operator

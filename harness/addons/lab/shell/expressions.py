@@ -39,7 +39,7 @@ class Unknown(Exception):
     """A feature that the lab's shell or one of its programs does not support."""
 
 
-def regex(text: str, *, extended: bool = True) -> str:
+def translate_posix_regex(text: str, *, extended: bool = True) -> str:
     """Translate a POSIX regular expression to Python syntax."""
 
     def part(match: re.Match[str]) -> str:
@@ -68,7 +68,7 @@ def unescape(text: str) -> str:
     )
 
 
-def number(value: Value) -> float:
+def to_number(value: Value) -> float:
     match = _NUMBER_PATTERN.match(str(value))
     return float(match[0]) if match else 0.0
 
@@ -77,8 +77,8 @@ def to_text(value: Value) -> str:
     return value if isinstance(value, str) else str(int(value)) if value == int(value) else f"{value:.6g}"
 
 
-def apply_printf(form: str, values: list[str]) -> str:
-    """Apply the printf format ``form`` once, and remove the consumed arguments from ``values``."""
+def apply_printf(template: str, values: list[str]) -> str:
+    """Apply the printf format ``template`` once, and remove the consumed arguments from ``values``."""
 
     def substitute(spec: re.Match[str]) -> str:
         value = values.pop(0) if values and spec[0] != "%%" else ""
@@ -86,9 +86,9 @@ def apply_printf(form: str, values: list[str]) -> str:
             raise Unknown(f"printf {spec[0]}: not supported by the lab")
         if spec[2] in "sb":
             return f"%{spec[1]}s" % (unescape(value) if spec[2] == "b" else value)
-        return "%" if spec[2] == "%" else spec[0] % number(value)
+        return "%" if spec[2] == "%" else spec[0] % to_number(value)
 
-    return re.sub(r"%([-\d.]*)(.)", substitute, form)
+    return re.sub(r"%([-\d.]*)(.)", substitute, template)
 
 
 class Parser:
@@ -96,36 +96,40 @@ class Parser:
 
     def __init__(self, text: str) -> None:
         self._text, self._offset, self.next = text, 0, ""
-        self.take()
+        self.expect_token()
 
-    def take(self, wanted: str = "") -> str:
-        if wanted not in ("", self.next) or self._offset > len(self._text):
+    def expect_token(self, expected: str = "") -> str:
+        if expected not in ("", self.next) or self._offset > len(self._text):
             raise Unknown(f"{self._text[:80]}: not supported by the lab")
         match = _TOKEN_PATTERN.match(self._text, self._offset)
         assert match is not None, "the token pattern always matches"
         taken, self.next, self._offset = self.next, match[1], match.end() + (not match[1] and not self.next)
         return taken
 
-    def accept(self, *signs: str) -> str:
-        return self.take() if self.next in signs else ""
+    def accept_token(self, *signs: str) -> str:
+        return self.expect_token() if self.next in signs else ""
 
-    def expression(self, lowest: int = 0) -> SyntaxTree:
+    def parse_expression(self, lowest: int = 0) -> SyntaxTree:
         left = self._parse_operand()
         while _OPERATOR_PRECEDENCE.get(token := " " if re.match(r'[\w"$(]', self.next) else self.next, -1) >= lowest:
             if token != " ":  # Concatenation has no operator token.
-                self.take()
+                self.expect_token()
             if token == "?":
-                left = token, left, self.expression(), self.take(":") and self.expression()
+                left = token, left, self.parse_expression(), self.expect_token(":") and self.parse_expression()
             else:
-                left = token, left, self.expression(_OPERATOR_PRECEDENCE[token] + (token not in _ASSIGNMENT_OPERATORS))
+                left = (
+                    token,
+                    left,
+                    self.parse_expression(_OPERATOR_PRECEDENCE[token] + (token not in _ASSIGNMENT_OPERATORS)),
+                )
         return left
 
     def _parse_operand(self, *, field: bool = False) -> SyntaxTree:
         if self.next == "/" and (pattern := _REGEX_LITERAL_PATTERN.match(self._text, self._offset)):
             self._offset = pattern.end()
-            self.take()
+            self.expect_token()
             return "regex", pattern[1]
-        token, tree = self.take(), SyntaxTree()
+        token, tree = self.expect_token(), SyntaxTree()
         if token in ("!", "-", "+"):
             return token, ("value", 0.0), self._parse_operand()
         if token in ("++", "--"):
@@ -133,47 +137,53 @@ class Parser:
         if token == "$":
             tree = "field", self._parse_operand(field=True)
         elif token == "(":
-            tree = self.expression()
-            self.take(")")
+            tree = self.parse_expression()
+            self.expect_token(")")
         elif re.match(r'["\d]', token):
             tree = "value", unescape(token[1:-1]) if token[0] == '"' else float(token)
         elif not token.isidentifier() or token in ("in", "getline", "while", "do", "delete", "break", "continue"):
             raise Unknown(f"{self._text[:80]}: not supported by the lab")
-        elif token not in ("NF", "NR") and self._text[self._offset - 2] != " " and (opens := self.accept("(", "[")):
+        elif (
+            token not in ("NF", "NR") and self._text[self._offset - 2] != " " and (opens := self.accept_token("(", "["))
+        ):
             tree = "call" if opens == "(" else "name", token, *self._argument_list()
-            self.take(")" if opens == "(" else "]")
+            self.expect_token(")" if opens == "(" else "]")
         else:
             tree = "name", token
-        step = "" if field else self.accept("++", "--")
+        step = "" if field else self.accept_token("++", "--")
         return ("+-"[step == "++"], (f"{step[0]}=", tree, ("value", 1.0)), ("value", 1.0)) if step else tree
 
     def _argument_list(self) -> list[SyntaxTree]:
-        arguments = [] if self.next in (")", ";", "}", "\n") else [self.expression()]
-        while self.accept(","):
-            arguments.append(self.expression())
+        arguments = [] if self.next in (")", ";", "}", "\n") else [self.parse_expression()]
+        while self.accept_token(","):
+            arguments.append(self.parse_expression())
         return arguments
 
-    def statement(self) -> SyntaxTree:
-        while self.accept(";", "\n"):
+    def parse_statement(self) -> SyntaxTree:
+        while self.accept_token(";", "\n"):
             pass
-        if self.accept("{"):
+        if self.accept_token("{"):
             inner = []
-            while not self.accept("}"):
-                inner += [] if self.accept(";", "\n") else [self.statement()]
+            while not self.accept_token("}"):
+                inner += [] if self.accept_token(";", "\n") else [self.parse_statement()]
             return "block", *inner
-        if self.accept("if"):
-            condition, _, then = self.take("(") and self.expression(), self.take(")"), self.statement()
-            self.accept(";", "\n")
-            return "?", condition, then, self.statement() if self.accept("else") else ("block",)
-        if self.accept("for"):
-            head = [self.take(before) and self.expression() for before in "(;;"]
-            return "for", *head, self.take(")") and self.statement()
-        if word := self.accept("print", "printf", "next", "exit"):
+        if self.accept_token("if"):
+            condition, _, then = (
+                self.expect_token("(") and self.parse_expression(),
+                self.expect_token(")"),
+                self.parse_statement(),
+            )
+            self.accept_token(";", "\n")
+            return "?", condition, then, self.parse_statement() if self.accept_token("else") else ("block",)
+        if self.accept_token("for"):
+            head = [self.expect_token(before) and self.parse_expression() for before in "(;;"]
+            return "for", *head, self.expect_token(")") and self.parse_statement()
+        if word := self.accept_token("print", "printf", "next", "exit"):
             arguments = self._argument_list()
             if arguments and arguments[-1][0] == ">":
                 raise Unknown("awk output redirection: not supported by the lab")
             return word, *arguments
-        return self.expression()
+        return self.parse_expression()
 
 
 class Left(Exception):
@@ -198,31 +208,31 @@ class Evaluator:
         return (
             text.split()
             if separator == " "
-            else re.split(regex(separator) if separator[1:] else re.escape(separator), text)
+            else re.split(translate_posix_regex(separator) if separator[1:] else re.escape(separator), text)
         )
 
     def is_true(self, tree: SyntaxTree) -> bool:
-        value = self.value(tree)
-        return bool(number(value) if _NUMBER_PATTERN.fullmatch(str(value)) else value)
+        value = self.evaluate(tree)
+        return bool(to_number(value) if _NUMBER_PATTERN.fullmatch(str(value)) else value)
 
-    def text(self, tree: SyntaxTree) -> str:
+    def evaluate_as_text(self, tree: SyntaxTree) -> str:
         """Evaluate ``tree`` as a string. A regular expression literal evaluates to its pattern."""
-        return tree[1] if tree[0] == "regex" else to_text(self.value(tree))
+        return tree[1] if tree[0] == "regex" else to_text(self.evaluate(tree))
 
     def _variable_name(self, tree: SyntaxTree) -> str:
-        return f"{tree[1]}[{self.text(tree[2])}]" if tree[2:] else str(tree[1])
+        return f"{tree[1]}[{self.evaluate_as_text(tree[2])}]" if tree[2:] else str(tree[1])
 
     def _assign(self, tree: SyntaxTree, value: Value) -> Value:
         if tree[0] != "field":
             self.variables[self._variable_name(tree)] = to_text(value)
-        elif index := int(number(self.value(tree[1]))):
+        elif index := int(to_number(self.evaluate(tree[1]))):
             self.fields[index] = to_text(value)
             self.fields[0] = self.variables["OFS"].join(self.fields[1:])
         else:
             self.begin_line(to_text(value))
         return value
 
-    def value(self, tree: SyntaxTree) -> Value:
+    def evaluate(self, tree: SyntaxTree) -> Value:
         result: Value = self._evaluate_operation(*tree)
         self._spend(len(str(result)))
         return result
@@ -234,46 +244,54 @@ class Evaluator:
             case "name":
                 return self.variables.get(self._variable_name((op, *operands)), "")
             case "field":
-                return "".join(self.fields[int(number(self.value(operands[0]))) :][:1])
+                return "".join(self.fields[int(to_number(self.evaluate(operands[0]))) :][:1])
             case "regex":
-                return float(bool(re.search(regex(operands[0]), self.fields[0])))
+                return float(bool(re.search(translate_posix_regex(operands[0]), self.fields[0])))
             case "~" | "!~":
-                return float(bool(re.search(regex(self.text(operands[1])), self.text(operands[0]))) is (op == "~"))
+                return float(
+                    bool(
+                        re.search(
+                            translate_posix_regex(self.evaluate_as_text(operands[1])),
+                            self.evaluate_as_text(operands[0]),
+                        )
+                    )
+                    is (op == "~")
+                )
             case "!":
                 return float(not self.is_true(operands[1]))
             case "&&" | "||":
                 return float((all if op == "&&" else any)(map(self.is_true, operands)))
             case "?":
-                return self.value(operands[1] if self.is_true(operands[0]) else operands[2])
+                return self.evaluate(operands[1] if self.is_true(operands[0]) else operands[2])
             case " ":
-                return self.text(operands[0]) + self.text(operands[1])
+                return self.evaluate_as_text(operands[0]) + self.evaluate_as_text(operands[1])
             case "call":
                 return self._call_function(operands[0], operands[1:])
             case _ if op in _ASSIGNMENT_OPERATORS:
-                return self._assign(operands[0], self.value(operands[1] if op == "=" else (op[0], *operands)))
+                return self._assign(operands[0], self.evaluate(operands[1] if op == "=" else (op[0], *operands)))
             case _ if op not in _OPERATOR_PRECEDENCE:
                 return self._run_statement(op, operands)
-        left, right = map(self.value, operands)
+        left, right = map(self.evaluate, operands)
         if op in _COMPARISON_FUNCTIONS:
             numbers = all(_NUMBER_PATTERN.fullmatch(str(operand) or "0") for operand in (left, right))
             numbers &= all(operand[0] != "value" or not isinstance(operand[1], str) for operand in operands)
             return float(
-                getattr(operator, _COMPARISON_FUNCTIONS[op])(*map(number if numbers else to_text, (left, right)))
+                getattr(operator, _COMPARISON_FUNCTIONS[op])(*map(to_number if numbers else to_text, (left, right)))
             )
-        a, b = number(left), number(right)
+        a, b = to_number(left), to_number(right)
         if op in "/%":
             return a - b * int(a / b) if op == "%" else int(a / b) if self._integer_division else a / b
         return a + b if op == "+" else a - b if op == "-" else a * b
 
     def _run_statement(self, keyword: str, operands: SyntaxTree) -> str:
         if keyword in ("next", "exit"):
-            raise Left(keyword, int(number(self.value(operands[0]))) if operands else 0)
+            raise Left(keyword, int(to_number(self.evaluate(operands[0]))) if operands else 0)
         if keyword == "for":
-            self.value(operands[0])
+            self.evaluate(operands[0])
             while self.is_true(operands[1]):
-                self.value(("block", operands[3], operands[2]))
+                self.evaluate(("block", operands[3], operands[2]))
             return ""
-        values = [to_text(self.value(operand)) for operand in operands]
+        values = [to_text(self.evaluate(operand)) for operand in operands]
         if keyword == "print":
             self.printed.append(self.variables["OFS"].join(values or self.fields[:1]) + self.variables["ORS"])
         elif keyword == "printf":
@@ -281,23 +299,26 @@ class Evaluator:
         return "" if keyword == "block" else self.printed[-1]
 
     def _call_function(self, name: str, operands: SyntaxTree) -> Value:
-        texts = [self.text(part_node) for part_node in operands]
+        texts = [self.evaluate_as_text(part_node) for part_node in operands]
         match name, texts:
             case "length", _:
                 return len((texts or self.fields)[0])
             case "index", [text, part]:
                 return text.find(part) + 1
             case "substr", [text, start, *length]:
-                return text[max(0, int(number(start)) - 1) :][: int(number(length[0])) if length else None]
+                return text[max(0, int(to_number(start)) - 1) :][: int(to_number(length[0])) if length else None]
             case "split", [text, _, *separator]:
                 parts = self._split(text, [*separator, self.variables["FS"]][0])
                 self.variables.update({f"{operands[1][1]}[{index}]": part for index, part in enumerate(parts, 1)})
                 return len(parts)
             case "sub" | "gsub", [old, new, *_]:
                 target = operands[2] if operands[2:] else ("field", ("value", 0.0))
-                self._spend(len(new) * len(text := self.text(target)))
+                self._spend(len(new) * len(text := self.evaluate_as_text(target)))
                 text, count = re.subn(
-                    regex(old), lambda part_node: new.replace("&", part_node[0]), text, count=name == "sub"
+                    translate_posix_regex(old),
+                    lambda part_node: new.replace("&", part_node[0]),
+                    text,
+                    count=name == "sub",
                 )
                 self._assign(target, text)
                 return count

@@ -24,14 +24,14 @@ SavedHeader = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class ControlSocket:
-    """The control socket of a manually started server. ``pid`` is the path of its PID file."""
+    """The control socket of a manually started server. ``pid_file`` is the path of its PID file."""
 
     server: Process
-    pid: str
+    pid_file: str
 
 
-Content = bytes | Disk | SavedHeader | ControlSocket
-RUN = "/run/ovn"
+FileContent = bytes | Disk | SavedHeader | ControlSocket
+RUN_DIRECTORY = "/run/ovn"
 DEFAULT_DIRECTORIES = ("/bin", "/etc", "/home", "/root", "/run/ovn", "/tmp", "/usr/bin", "/var/log/ovn", "/var/run")
 
 
@@ -43,22 +43,22 @@ class NotSimulated(NoFile):
     """The operation would succeed on a real node, but the lab cannot simulate it."""
 
 
-MISSING = "No such file or directory"
+FILE_NOT_FOUND_MESSAGE = "No such file or directory"
 
 
-def schema(database: str) -> Schema:
+def minimal_schema(database: str) -> Schema:
     """Return a minimal OVN schema that covers the rows that the simulation writes."""
     columns = {"name": {"type": "string"}}
     text = {"name": database, "version": "0.0.0", "tables": {"Address_Set": {"columns": columns, "isRoot": True}}}
     return Schema(json.dumps(text))
 
 
-def as_bytes(content: Content) -> bytes:
+def as_bytes(content: FileContent) -> bytes:
     """Return the bytes that a program would read from a file with this content."""
     if isinstance(content, bytes):
         return content
     if isinstance(content, Disk):
-        return write(content, schema(content.header.name))
+        return write(content, minimal_schema(content.header.name))
     if isinstance(content, ControlSocket):
         return b""
     return "\n".join(content).encode() + b"\n"
@@ -68,7 +68,7 @@ class FileTree:
     """An in-memory file tree, keyed by absolute path."""
 
     def __init__(self) -> None:
-        self._files: dict[str, Content] = {}
+        self._files: dict[str, FileContent] = {}
         self._folders: dict[str, None] = dict.fromkeys(DEFAULT_DIRECTORIES)
 
     def _paths(self) -> Iterator[str]:
@@ -81,17 +81,17 @@ class FileTree:
     def is_folder(self, path: str) -> bool:
         return path == "/" or path in self._folders or any(entry.startswith(path + "/") for entry in self._paths())
 
-    def names(self, path: str) -> list[str]:
+    def list_directory(self, path: str) -> list[str]:
         """Return the sorted entries of a directory."""
         start = path.rstrip("/") + "/"
         return sorted(
             {entry[len(start) :].partition("/")[0] for entry in self._paths() if entry.startswith(start)} - {""}
         )
 
-    def read(self, path: str) -> Content:
+    def read(self, path: str) -> FileContent:
         return self._files[path]
 
-    def write(self, path: str, content: Content) -> None:
+    def write(self, path: str, content: FileContent) -> None:
         self._files[path] = content
 
     def remove(self, path: str) -> None:
@@ -130,12 +130,12 @@ class MachineTree(FileTree):
         yield from super()._paths()
         yield from (f"{self._directory}/{name}" for name in self._machine.file_names())
         running = (db for db in DATABASES if self._machine.server(db) is not None)
-        yield from (f"{RUN}/ovn{db}_db.{end}" for db in running for end in ("ctl", "pid", "sock"))
+        yield from (f"{RUN_DIRECTORY}/ovn{db}_db.{end}" for db in running for end in ("ctl", "pid", "sock"))
 
     def is_file(self, path: str) -> bool:
         return path in self._paths() and path not in self._folders
 
-    def read(self, path: str) -> Content:
+    def read(self, path: str) -> FileContent:
         database, header = self._databases_at(path)
         if database in self._machine.converted:
             return to_standalone(self._machine.converted[database])
@@ -145,7 +145,7 @@ class MachineTree(FileTree):
             return self._machine.headers.get(header, b"")
         return super().read(path) if super().is_file(path) else b""
 
-    def write(self, path: str, content: Content) -> None:
+    def write(self, path: str, content: FileContent) -> None:
         """Write a file. Raise :class:`NotSimulated` for invalid content at the path of a database or saved header."""
         database, header = self._databases_at(path)
         if database is None and header is None:
@@ -173,7 +173,7 @@ class MachineTree(FileTree):
         super().remove(path)
 
 
-def as_disk(content: Content) -> Disk | None:
+def as_disk(content: FileContent) -> Disk | None:
     """Return the clustered database in a file, or None if the file does not contain one."""
     if isinstance(content, bytes):
         try:
@@ -188,13 +188,13 @@ _STANDALONE_HEADER = re.compile(rb"OVSDB JSON (\d+) [0-9a-f]{40}\n")
 
 def to_standalone(disk: Disk) -> bytes:
     """Return the file that ``cluster-to-standalone`` would create, including uncommitted log entries."""
-    db_schema = schema(disk.header.name)
+    db_schema = minimal_schema(disk.header.name)
     entries = (entry.data for _, entry in sorted(disk.log().items()) if entry.data is not None)
     changes = (json.loads(serialize_data(data, db_schema))[1] for data in entries)
     return as_standalone([*json.loads(serialize_snapshot(disk.header.data, db_schema)), *changes])
 
 
-def parse_standalone(content: Content) -> Disk | None:
+def parse_standalone(content: FileContent) -> Disk | None:
     """Parse a standalone database into a Disk that has only a name and rows. Return None for other content."""
     records, offset = [], 0
     while isinstance(content, bytes) and (head := _STANDALONE_HEADER.match(content, offset)):
@@ -255,27 +255,27 @@ class ProcessFiles:
 
     def names(self, path: str) -> list[str]:
         if not self.is_folder(path):
-            raise NoFile("Not a directory" if self.is_file(path) else MISSING)
+            raise NoFile("Not a directory" if self.is_file(path) else FILE_NOT_FOUND_MESSAGE)
         tree, tree_path = self.resolve(path)
         start = self.absolute(path).rstrip("/") + "/"
         inside = (self.absolute(mount.inside) for mount in self._mounts)
         mounted = {
             mount_point[len(start) :].partition("/")[0] for mount_point in inside if mount_point.startswith(start)
         }
-        return sorted({*tree.names(tree_path), *mounted})
+        return sorted({*tree.list_directory(tree_path), *mounted})
 
-    def read(self, path: str) -> Content:
+    def read(self, path: str) -> FileContent:
         tree, tree_path = self.resolve(path)
         if not tree.is_file(tree_path):
-            raise NoFile("Is a directory" if self.is_folder(path) else MISSING)
+            raise NoFile("Is a directory" if self.is_folder(path) else FILE_NOT_FOUND_MESSAGE)
         return tree.read(tree_path)
 
-    def write(self, path: str, content: Content) -> None:
+    def write(self, path: str, content: FileContent) -> None:
         tree, tree_path = self.resolve(path)
         if tree.is_folder(tree_path):
             raise NoFile("Is a directory")
         if not tree.is_folder(posixpath.dirname(tree_path)):
-            raise NoFile(MISSING)
+            raise NoFile(FILE_NOT_FOUND_MESSAGE)
         tree.write(tree_path, content)
 
     def link(self, source: str, target: str) -> None:
@@ -292,7 +292,7 @@ class ProcessFiles:
     def remove(self, path: str) -> None:
         """Remove a path recursively. A mount point is emptied but not removed."""
         if not self.exists(path):
-            raise NoFile(MISSING)
+            raise NoFile(FILE_NOT_FOUND_MESSAGE)
         if self.is_folder(path):
             for name in self.names(path):
                 self.remove(posixpath.join(self.absolute(path), name))

@@ -18,12 +18,12 @@ from typing import NamedTuple
 from tree_sitter import Node
 
 from harness.addons.cmdline import bash_grammar as grammar
-from harness.addons.lab.shell.expansion import Unset, WordExpander, pattern, unmark
+from harness.addons.lab.shell.expansion import Unset, WordExpander, glob_to_regex, remove_quote_marks
 from harness.addons.lab.shell.expressions import MAX_VALUE_LENGTH
 from harness.addons.lab.shell.expressions import Unknown as Unknown  # noqa: PLC0414
 from harness.addons.lab.shell.filesystem import NoFile, NotSimulated, ProcessFiles, as_bytes
 
-Write = Callable[[bytes], None]
+OutputWriter = Callable[[bytes], None]
 MAX_LOOP_ITERATIONS = 10_000
 """The maximum number of iterations of a loop."""
 WORK_BUDGET, STEP_COST, MAX_CALL_DEPTH = 64_000_000, 200, 40
@@ -67,8 +67,8 @@ class Streams:
     ``read()`` consumes and returns all standard input. ``read(n)`` may return as soon as ``n`` bytes are available.
     """
 
-    out: Write
-    err: Write
+    out: OutputWriter
+    err: OutputWriter
     read: Callable[..., Awaitable[bytes]]
 
 
@@ -79,17 +79,17 @@ async def read_nothing(_enough: int = 0) -> bytes:
 
 @dataclass(slots=True)
 class Input:
-    """A standard input that returns the buffer ``left`` first, and then reads from ``more``.
+    """A standard input that returns the buffer ``left`` first, and then reads from ``read_more``.
 
     The ``read`` builtin puts unconsumed input back into ``left``.
     """
 
     left: bytes = b""
-    more: Callable[..., Awaitable[bytes]] = read_nothing
+    read_more: Callable[..., Awaitable[bytes]] = read_nothing
 
     async def __call__(self, enough: int = 0) -> bytes:
         buffered, self.left = self.left, b""
-        return buffered or await self.more(enough)
+        return buffered or await self.read_more(enough)
 
 
 @dataclass(slots=True)
@@ -112,7 +112,7 @@ class ProgramCall:
     def fail(self, text: str, code: int = 1, *, cause: NoFile | None = None) -> int:
         """Print an error and return ``code``. If the ``cause`` is a limitation of the lab, record that too."""
         if isinstance(cause, NotSimulated):
-            self.shell.note(f"{self.name}: {text}")
+            self.shell.record_unsupported(f"{self.name}: {text}")
         self.streams.err(f"{self.name}: {text}\n".encode())
         return code
 
@@ -150,7 +150,7 @@ class ShellHooks:
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
         if program is not None:
             return await program(call)
-        call.shell.note(f"{' '.join([call.name, *call.words])} in a container")
+        call.shell.record_unsupported(f"{' '.join([call.name, *call.words])} in a container")
         call.streams.err(f"{call.shell.name}: 1: {call.name}: not found\n".encode())
         return 127
 
@@ -191,23 +191,25 @@ def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
 
 @dataclass(slots=True)
 class Shell:
-    """A shell's state. ``programs`` holds the commands on the PATH, and ``note`` records unsupported features."""
+    """A shell's state. ``programs`` holds the commands on the PATH, and ``record_unsupported`` records unsupported
+    features.
+    """
 
     programs: Mapping[str, ShellProgram]
     files: ProcessFiles
     variables: dict[str, str]
-    note: Callable[[str], None]
+    record_unsupported: Callable[[str], None]
     parameters: list[str] = field(default_factory=list)
     functions: dict[str, Frame] = field(default_factory=dict)
     name: str = "sh"
-    last: int = 0
+    last_exit_code: int = 0
     watcher: ShellHooks = field(default_factory=ShellHooks)
     place: tuple[str, ...] = ()
     """The command prefix that reaches this shell from the operator's shell, such as ``ssh NODE``."""
     arrays: dict[str, dict[str, str]] = field(default_factory=dict)
-    by_names: frozenset[str] = frozenset()
+    associative_arrays: frozenset[str] = frozenset()
     """The names of associative arrays (``declare -A``)."""
-    private: frozenset[str] = frozenset()
+    unexported_variables: frozenset[str] = frozenset()
     """Variables that are not exported."""
     options: frozenset[str] = frozenset()
     traps: Mapping[str, str] = field(default_factory=dict)
@@ -232,17 +234,17 @@ class Shell:
         except Unknown as unknown:
             if self.frames:
                 raise
-            self.note(str(unknown))
+            self.record_unsupported(str(unknown))
             streams.err(f"{self.name}: {unknown}\n".encode())
             return 2
 
     async def run_to_exit(self, work: Awaitable[int], streams: Streams) -> int:
         """Await ``work``, run the EXIT trap, and return the shell's exit code."""
         try:
-            self.last = await work
+            self.last_exit_code = await work
         except Ended as ended:
-            self.last = ended.code
-        code, trap, self.traps = self.last, self.traps.get("EXIT"), {}
+            self.last_exit_code = ended.code
+        code, trap, self.traps = self.last_exit_code, self.traps.get("EXIT"), {}
         try:
             await self.include(trap or "", streams)
         except Ended as ended:
@@ -252,7 +254,7 @@ class Shell:
     async def include(self, text: str, streams: Streams, origin: tuple[str, int] = ("", 0)) -> int:
         """Run ``text`` in this shell, as ``source`` and ``eval`` do."""
         if not isinstance(streams.read, Input):
-            streams = replace(streams, read=Input(more=streams.read))
+            streams = replace(streams, read=Input(read_more=streams.read))
         root = grammar.parse(text).root_node
         with self._override_attributes(_origin=origin):
             return await self._run_statements([root] if root.type == "ERROR" else root.children, streams)
@@ -282,7 +284,7 @@ class Shell:
         if name.isdigit():
             return dict(zip("0", [self.name, *self.parameters][int(name) :], strict=False))
         frame = self.frames[0] if self.frames else None
-        special = {"#": len(self.parameters), "?": self.last, "$": 1, "-": "", "PWD": self.files.cwd}
+        special = {"#": len(self.parameters), "?": self.last_exit_code, "$": 1, "-": "", "PWD": self.files.cwd}
         special |= {"BASH_SOURCE": frame.file or self.name, "LINENO": frame.line} if frame else {}
         value = special.get(name, self.variables.get(name))
         return self.arrays.get(name) or ({} if value is None else {"0": str(value)})
@@ -290,7 +292,7 @@ class Shell:
     def missing(self, name: str) -> str:
         return self.watcher.missing(self, name)
 
-    def spend(self, size: int, length: int = 0) -> None:
+    def check_size_limits(self, size: int, length: int = 0) -> None:
         self.watcher.spend(size, length)
 
     @contextmanager
@@ -341,10 +343,10 @@ class Shell:
         if node.type == "process_substitution":
             self.files.write(path := f"/tmp/.fd{node.start_byte}", bytes(output))
             return path
-        self.last = code
+        self.last_exit_code = code
         return output.decode(errors="replace").rstrip("\n")
 
-    def _buffer_writer(self, buffer: bytearray) -> Write:
+    def _buffer_writer(self, buffer: bytearray) -> OutputWriter:
         def write(data: bytes) -> None:
             # The output may be a whole database file.
             self.watcher.spend(len(data) // 16, (len(buffer) + len(data)) // 16)
@@ -382,34 +384,36 @@ class Shell:
                 if method is None or (node.next_sibling and node.next_sibling.type == "&"):
                     raise Unknown(f"{text[:80]}: not supported by the built-in shell")
                 if kind in ("list", "pipeline", "negated_command"):
-                    self.last = await method(node, streams, redirects)
+                    self.last_exit_code = await method(node, streams, redirects)
                 elif text == "exec":  # Ignore ``exec >>log``, because the redirected output is never read.
                     if any(re.match(r"\d*<(?!>)", grammar.node_source(redirect)) for redirect in redirects):
                         raise Unknown("exec with input redirection: not supported by the built-in shell")
-                    self.last = 0
+                    self.last_exit_code = 0
                 else:
-                    self.last = await self._run_with_redirects(partial(method, node), streams, redirects)
+                    self.last_exit_code = await self._run_with_redirects(partial(method, node), streams, redirects)
                 if (
-                    self.last
+                    self.last_exit_code
                     and not self.tested
                     and (kind in _SIMPLE_STATEMENT_TYPES or text[:2] == "((")
                     and text[0] != "!"
                 ):
                     if "ERR" in self.traps:
-                        with self._override_attributes(tested=True, last=self.last):
+                        with self._override_attributes(tested=True, last=self.last_exit_code):
                             await self.include(self.traps["ERR"], streams)
                     if "e" in self.options:
-                        raise Ended(self.last)
+                        raise Ended(self.last_exit_code)
             except Unset as unset:
                 streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
-                self.last = self.watcher.fail(self, Ended(1))
+                self.last_exit_code = self.watcher.fail(self, Ended(1))
             except (ArithmeticError, re.error, KeyError, RecursionError):
-                self.last = self.watcher.fail(self, Unknown(f"{text[:80]}: not supported by the built-in shell"))
+                self.last_exit_code = self.watcher.fail(
+                    self, Unknown(f"{text[:80]}: not supported by the built-in shell")
+                )
             except (Ended, Unknown) as error:
                 if isinstance(error, Returned | LoopControl):
                     raise
-                self.last = self.watcher.fail(self, error)
-        return self.last
+                self.last_exit_code = self.watcher.fail(self, error)
+        return self.last_exit_code
 
     async def _nothing(self, _node: Node, _streams: Streams) -> int:
         """Run a statement that has only redirects, such as ``>file``."""
@@ -436,7 +440,7 @@ class Shell:
         left, right = _child_nodes(node)
         joined = next(child.type for child in node.children if not child.is_named)
         if await self._condition_succeeds([left], streams) is not (joined == "&&"):
-            return self.last
+            return self.last_exit_code
         return await self._statement(right, streams, redirects)
 
     async def _pipeline(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
@@ -480,7 +484,9 @@ class Shell:
             if isinstance(problem, NotSimulated) or re.search(
                 r"> *['\"]?/(proc|sys|dev|etc)/", grammar.node_source(redirect)
             ):
-                self.note(f"writing {grammar.node_source(redirect).lstrip('&> ')}: not supported by the lab")
+                self.record_unsupported(
+                    f"writing {grammar.node_source(redirect).lstrip('&> ')}: not supported by the lab"
+                )
             where = f"line {self.frames[0].line or 1}: {grammar.node_source(redirect).lstrip('<&> ')}"
             streams.err(f"{self.name}: {where}: {problem}\n".encode())
             return 1
@@ -536,7 +542,7 @@ class Shell:
         expander, code, kind = self._create_expander(streams), 0, node.children[0].type
         counted = re.match(r"for *\(\((.*?);(.*?);(.*?)\)\)", grammar.node_source(node), re.DOTALL)
         value_nodes, has_list = node.children_by_field_name("value"), any(child.type == "in" for child in node.children)
-        values = await expander.fields(value_nodes) if has_list else [*self.parameters]
+        values = await expander.expand_fields(value_nodes) if has_list else [*self.parameters]
         if kind == "select" or not _child_nodes(_child_by_field(node, "body")):
             raise Unknown("select, or a loop without a command: not supported by the built-in shell")
         for iteration in range(MAX_LOOP_ITERATIONS):
@@ -571,7 +577,7 @@ class Shell:
             if item.child_by_field_name("fallthrough"):
                 raise Unknown("case with ;&: not supported by the built-in shell")
             for text in _join_adjacent(patterns):
-                if re.fullmatch(pattern(await expander.expand_text(text)), subject):
+                if re.fullmatch(glob_to_regex(await expander.expand_text(text)), subject):
                     return await self._run_statements(
                         [child for child in item.children if child not in patterns], streams
                     )
@@ -585,24 +591,30 @@ class Shell:
             node.children[1].type == "+=",
         )
         if name not in self.variables and "a" not in self.options:
-            self.private |= {name}
+            self.unexported_variables |= {name}
         if value is not None and value.type == "array":
             array = dict(self.values(name)) if adds else {}
             for item in _child_nodes(value):
                 if pair := re.fullmatch(r"\[(.*?)\]=(.*)", grammar.node_source(item), re.DOTALL):
-                    array[await expander.key(name, pair[1])] = unmark(await expander.expand_text(pair[2]))
+                    array[await expander.evaluate_subscript(name, pair[1])] = remove_quote_marks(
+                        await expander.expand_text(pair[2])
+                    )
                 else:
                     first = max(map(int, array), default=-1) + 1
-                    array |= {str(position): word for position, word in enumerate(await expander.fields([item]), first)}
-            self.spend(20 * len(array))
+                    array |= {
+                        str(position): word for position, word in enumerate(await expander.expand_fields([item]), first)
+                    }
+            self.check_size_limits(20 * len(array))
             self.unset(name)
             self.arrays[name] = array
         else:
-            text, key = await expander.text(value), await expander.key(name, index) if index else name
+            text, key = await expander.text(value), await expander.evaluate_subscript(name, index) if index else name
             mapping = self.arrays.setdefault(name, {}) if index else self.variables
             mapping[key] = mapping.get(key, "") * adds + text
             self.watcher.spend(0, len(mapping[key]))
-        return self.last if value is not None and re.search(r"\$\((?!\()|`", grammar.node_source(value)) else 0
+        return (
+            self.last_exit_code if value is not None and re.search(r"\$\((?!\()|`", grammar.node_source(value)) else 0
+        )
 
     async def _declaration_command(self, node: Node, streams: Streams) -> int:
         keyword, flags = (
@@ -621,17 +633,19 @@ class Shell:
             is_local = keyword == "local" or (keyword in ("declare", "typeset") and "g" not in flags)
             if is_local:
                 self._shadow_variable(name)
-            self.by_names |= {name} if "A" in flags else set()
+            self.associative_arrays |= {name} if "A" in flags else set()
             if child.type == "variable_assignment":
                 await self._variable_assignment(child, streams)
             elif equals:
                 self.variables[name] = value
             elif keyword == "unset" and "[" in name:
                 name, _, index = name[:-1].partition("[")
-                self.arrays.get(name, {}).pop(await self._create_expander(streams).key(name, index), None)
+                self.arrays.get(name, {}).pop(
+                    await self._create_expander(streams).evaluate_subscript(name, index), None
+                )
             elif is_local or keyword == "unset":
                 self.unset(name)
-            self.private -= {name} if keyword == "export" or "x" in flags else set()
+            self.unexported_variables -= {name} if keyword == "export" or "x" in flags else set()
         return 0
 
     async def _test_command(self, node: Node, streams: Streams) -> int:
@@ -661,11 +675,11 @@ class Shell:
                 tokens[0] == "!"
             )
         marked = [await expander.expand_text(token) for token in tokens]
-        texts, operator = [*map(unmark, marked)], tokens[1] if len(tokens) == 3 else ""
+        texts, operator = [*map(remove_quote_marks, marked)], tokens[1] if len(tokens) == 3 else ""
         if operator in ("=", "==", "!="):
-            return bool(re.fullmatch(pattern(marked[2]), texts[0])) is (operator != "!=")
+            return bool(re.fullmatch(glob_to_regex(marked[2]), texts[0])) is (operator != "!=")
         if operator == "=~":
-            match = re.search(pattern(marked[2], stars=False), texts[0])
+            match = re.search(glob_to_regex(marked[2], stars=False), texts[0])
             groups = [match[0], *match.groups("")] if match else []
             self.arrays["BASH_REMATCH"] = {str(index): group for index, group in enumerate(groups)}
             return bool(match)
@@ -680,22 +694,22 @@ class Shell:
     # -- commands -----------------------------------------------------------------------------------------------
 
     async def _command(self, node: Node, streams: Streams) -> int:
-        argv = await self._create_expander(streams).fields(
+        argv = await self._create_expander(streams).expand_fields(
             [_child_by_field(node, "name"), *node.children_by_field_name("argument")]
         )
         assignments = [child for child in node.named_children if child.type == "variable_assignment"]
         if not assignments:
             return await self.call(argv, streams) if argv else 0
-        with self._variable_scope(), self._override_attributes(private=self.private):
+        with self._variable_scope(), self._override_attributes(private=self.unexported_variables):
             for child in assignments:
                 self._shadow_variable(name := grammar.node_source(_child_by_field(child, "name")))
                 await self._variable_assignment(child, streams)
-                self.private -= {name}
+                self.unexported_variables -= {name}
             return await self.call(argv, streams) if argv else 0
 
-    async def call(self, words: list[str], streams: Streams, *, functions: bool = True) -> int:
+    async def call(self, argv: list[str], streams: Streams, *, functions: bool = True) -> int:
         """Run a function or program from its expanded arguments, and return its exit code."""
-        name, rest = words[0], words[1:]
+        name, rest = argv[0], argv[1:]
         if len(self.frames) > 3 * MAX_CALL_DEPTH:
             raise Unknown(f"{name}: maximum call depth exceeded")
         if functions and name in self.functions:
@@ -712,7 +726,7 @@ class Shell:
         except NoFile as problem:
             return call.fail(str(problem), cause=problem)
         except (IndexError, ValueError):
-            self.note(f"{' '.join(words)}: not supported by the lab")
+            self.record_unsupported(f"{' '.join(argv)}: not supported by the lab")
             return call.fail("invalid or unsupported arguments", 2)
 
 

@@ -30,20 +30,20 @@ class StepObserver:
         names = {node.name: self._cluster.files(node.name).names or () for node in self.initial_view.nodes}
         return {(node, database.file) for node in names for database in DATABASES if database.file in names[node]}
 
-    def before(self, asked: RecordedRequest) -> None:
-        self._before[asked.number] = self._cluster.view(), self._list_node_files()
+    def before(self, request: RecordedRequest) -> None:
+        self._before[request.number] = self._cluster.view(), self._list_node_files()
 
-    def after(self, asked: RecordedRequest) -> None:
-        view, files = self._before.pop(asked.number)
+    def after(self, request: RecordedRequest) -> None:
+        view, files = self._before.pop(request.number)
         waited = [steps.AwaitNotReady(pod.node or "") for pod in view.pods_of(CENTRAL) if not pod.ready]
         gone = [steps.RemoveFile(node, view.directory, file) for node, file in sorted(files - self._list_node_files())]
-        new_steps = (*waited, *find_kicks(asked, view), *_diff_views(view, self._cluster.view()), *gone)
-        self.observed_steps += [(asked.number, step) for step in new_steps]
+        new_steps = (*waited, *find_kicks(request, view), *_diff_views(view, self._cluster.view()), *gone)
+        self.observed_steps += [(request.number, step) for step in new_steps]
 
 
-def find_kicks(asked: RecordedRequest, view: ClusterView) -> Iterator[steps.Kick]:
+def find_kicks(request: RecordedRequest, view: ClusterView) -> Iterator[steps.Kick]:
     """Yield a step for each server in ``view`` that the request kicks."""
-    for schema, server_argument in _KICK_COMMAND_PATTERN.findall(asked.what):
+    for schema, server_argument in _KICK_COMMAND_PATTERN.findall(request.what):
         for database in (candidate for candidate in DATABASES if candidate.schema == schema):
             servers = (server for _, status in view.statuses(database) for server in status.servers)
             if kicked := next(

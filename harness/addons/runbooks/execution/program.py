@@ -18,7 +18,7 @@ from harness.addons.runbooks.formats import markdown as markdown_page
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
 from harness.addons.runbooks.formats.source_file import (
-    INVENTORY,
+    INVENTORY_FILE_PATTERN,
     SourceCommand,
     find_called_files,
     interpreter_command,
@@ -48,22 +48,22 @@ _NODE_ARGUMENT_PATTERN = re.compile(
 class PreparedProgram:
     """A file that is ready to run with ``command``.
 
-    ``texts`` maps the paths of called files, relative to ``root``, to their content. The key "" holds the program's own
-    executable text. ``shown`` lists the files and directories that are visible to the program.
+    ``file_contents`` maps the paths of called files, relative to ``root``, to their content. The key "" holds the
+    program's own executable text. ``visible_paths`` lists the files and directories that are visible to the program.
     """
 
     path: Path
     root: Path
     command: list[str]
-    texts: dict[str, str]
-    shown: dict[str, Path]
-    here: str
+    file_contents: dict[str, str]
+    visible_paths: dict[str, Path]
+    current_node: str
     """The node on which the commands run."""
-    numbers: Sequence[int] = ()
+    source_line_numbers: Sequence[int] = ()
     """For a runbook, the source line number of each line of the generated script."""
-    anew: bool = False
+    rebuilds_databases: bool = False
     """Whether this is a runbook that rebuilds the databases."""
-    page: str = ""
+    runbook_text: str = ""
     """The runbook's text, or "" for a program."""
 
     @classmethod
@@ -97,7 +97,9 @@ class PreparedProgram:
             command = ["bash", "/script/page.sh"]
         command[0] = "bash" if command[0] == "sh" else command[0]
         visible, texts = find_called_files(path, content)
-        if command[0] == "ansible-playbook" and (inventory := next(filter(INVENTORY.fullmatch, visible), None)):
+        if command[0] == "ansible-playbook" and (
+            inventory := next(filter(INVENTORY_FILE_PATTERN.fullmatch, visible), None)
+        ):
             command += ["-i", inventory, "-e", "ansible_python_interpreter={{ansible_playbook_python}}"]
         root = path.parents[2] if path.parent.parts[-2:] == (".github", "workflows") else path.parent
         return cls(path, root, [*command, *arguments], {"": content, **texts}, visible, here, numbers, rebuilds, page)
@@ -107,29 +109,33 @@ class PreparedProgram:
 
         The commands of a runbook keep their original line numbers.
         """
-        if not self.page:
-            return self, [SourceCommand(1, rewrite_script_paths(self.texts[""], self.shown))]
+        if not self.runbook_text:
+            return self, [SourceCommand(1, rewrite_script_paths(self.file_contents[""], self.visible_paths))]
         parts = [
             part
-            for part in markdown_page.parse_runbook_parts(self.page)
+            for part in markdown_page.parse_runbook_parts(self.runbook_text)
             if isinstance(part, SourceCommand) and not part.aside
         ]
         lines = {part.line + at: line for part in parts for at, line in enumerate(part.text.split("\n"))}
         script = "\n".join(lines.get(at + 1, "") for at in range(max(lines)))
         command = ["bash", f"/script/{self.path.name}"]
-        return replace(self, command=command, texts={**self.texts, "": script}, numbers=()), parts
+        return replace(
+            self, command=command, file_contents={**self.file_contents, "": script}, source_line_numbers=()
+        ), parts
 
-    def mounts(self, folder: Path) -> list[str]:
+    def mount_options(self, folder: Path) -> list[str]:
         """Return the bubblewrap options that mount the program at /script.
 
         Copies are written to ``folder``. In them, the paths of kubectl and of called files such as /opt/ovn/restart.sh
         are rewritten for the sandbox.
         """
         options = [
-            word for name, source in self.shown.items() for word in ("--ro-bind", str(source), f"/script/{name}")
+            word
+            for name, source in self.visible_paths.items()
+            for word in ("--ro-bind", str(source), f"/script/{name}")
         ]
-        for number, (name, text) in enumerate(self.texts.items()):
-            rewritten = rewrite_script_paths(_CALL_BY_PATH_PATTERN.sub(r"/lab/programs/\1", text), self.shown)
+        for number, (name, text) in enumerate(self.file_contents.items()):
+            rewritten = rewrite_script_paths(_CALL_BY_PATH_PATTERN.sub(r"/lab/programs/\1", text), self.visible_paths)
             if not name or rewritten != text or text.startswith("#!"):
                 (copy := folder / f"script{number}").write_text(rewritten, encoding="utf-8")
                 copy.chmod(0o755)
@@ -137,28 +143,32 @@ class PreparedProgram:
         return [*options, "--chdir", "/script"]
 
     def find_file_name(self, file: str) -> str | None:
-        """Return the key in ``texts`` for a path that the running program reported, or None if there is no such key."""
+        """Return the key in ``file_contents`` for a path that the running program reported, or None if there is no such
+        key.
+        """
         if not file or file == self.command[1]:
             return ""
-        return next((name for name in self.texts if name and f"/{file}".endswith(f"/{name}")), None)
+        return next((name for name in self.file_contents if name and f"/{file}".endswith(f"/{name}")), None)
 
-    def locate_request(self, asked: RecordedRequest) -> RecordedRequest:
-        """Return the API request ``asked`` with its call stack reduced to the one file and line that issued it.
+    def locate_request(self, request: RecordedRequest) -> RecordedRequest:
+        """Return the API request ``request`` with its call stack reduced to the one file and line that issued it.
 
         Avoid lines in wrapper functions that only forward their arguments. If the request has no call stack, choose the
         line that shares the most words with the request.
         """
         candidates = list[tuple[bool, int, str, int]]()
-        for line, file in zip(asked.lines, asked.files or [""] * len(asked.lines), strict=False):
+        for line, file in zip(request.lines, request.files or [""] * len(request.lines), strict=False):
             name = self.find_file_name(file)
-            if name is not None and 0 < line <= len(lines := self.texts[name].splitlines()):
+            if name is not None and 0 < line <= len(lines := self.file_contents[name].splitlines()):
                 candidates.append((re.search(r"\$\{?[@*]", lines[line - 1]) is not None, len(candidates), name, line))
         if candidates:
-            return replace(asked, lines=(min(candidates)[3],), files=(min(candidates)[2],))
-        request_words = set(re.findall(r"[\w.-]{2,}", asked.typed or asked.what))
-        verbs = request_words & {"kick", "backup", "status", "env", "ssh", "helm"} or {asked.by.rpartition(" ")[2]}
+            return replace(request, lines=(min(candidates)[3],), files=(min(candidates)[2],))
+        request_words = set(re.findall(r"[\w.-]{2,}", request.typed or request.what))
+        verbs = request_words & {"kick", "backup", "status", "env", "ssh", "helm"} or {
+            request.client_name.rpartition(" ")[2]
+        }
         best = (False, 0, 0, 0, "")
-        for name, text in self.texts.items():
+        for name, text in self.file_contents.items():
             values = dict(re.findall(r"(?m)^(\w+) *[:?]?= *(.*)$", text))  # Makefile variables.
             for at, written in enumerate(text.splitlines(), 1):
                 filled = re.sub(r"\$[({](\w+)[)}]", lambda match: values.get(match[1], ""), written.partition("#")[0])  # noqa: B023
@@ -173,14 +183,18 @@ class PreparedProgram:
                         name,
                     ),
                 )
-        return replace(asked, lines=(-best[3],) if best[1] else (), files=(best[4],))
+        return replace(request, lines=(-best[3],) if best[1] else (), files=(best[4],))
 
-    def to_display_location(self, asked: RecordedRequest) -> RecordedRequest:
+    def to_display_location(self, request: RecordedRequest) -> RecordedRequest:
         """Convert a result of :meth:`locate_request` for display, using the runbook's line number and the file's real
         path.
         """
-        lines = tuple(self.numbers[at - 1] for at in asked.lines) if self.numbers and not asked.file else asked.lines
-        return replace(asked, lines=lines, files=(asked.file and str(self.root / asked.file),))
+        lines = (
+            tuple(self.source_line_numbers[at - 1] for at in request.lines)
+            if self.source_line_numbers and not request.file
+            else request.lines
+        )
+        return replace(request, lines=lines, files=(request.file and str(self.root / request.file),))
 
 
 def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:
@@ -201,7 +215,7 @@ def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]
     script_lines = [(0, line) for line in read_bundled_file("person.sh").splitlines()]
     for command in commands:
         where = {"": node, TARGET_NODE: node, EVERY_MEMBER: " ".join(members)}.get(
-            command.above, command.above.replace(",", " ")
+            command.mentioned_hosts, command.mentioned_hosts.replace(",", " ")
         )
         text, on_node = command.text, command.host and not _LOCAL_PROGRAMS.search(command.text)
         if on_node:
@@ -215,12 +229,12 @@ def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]
 
 
 def infer_program_cluster(
-    path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed: Sequence[str] = (), verb: str = ""
+    path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), commands: Sequence[str] = (), verb: str = ""
 ) -> ClusterSpec:
     """Infer the cluster that the file ``path`` is written for, including names, addresses and server IDs.
 
     Return ``spec`` if it already has nodes or the file names none. Names can also come from ``arguments`` and from the
-    commands of earlier runs (``typed``). ``verb`` selects one procedure of a runbook.
+    commands of earlier runs (``commands``). ``verb`` selects one procedure of a runbook.
     """
     if spec.nodes:
         return spec
@@ -235,16 +249,19 @@ def infer_program_cluster(
         text = full_script = "\n".join([*others.values(), f"set -- {shlex.join(arguments)}" * bool(arguments), content])
         for number, word in enumerate(arguments, 1):
             text = re.sub(rf"\$(?:{number}\b|\{{{number}\b[^}}]*\}})", word.replace("\\", ""), text)
-        hosts = "\n".join(other_text for name, other_text in others.items() if INVENTORY.match(name))
-        typed = [*typed, *(f"ssh {name}" for name in re.findall(r"(?m)^\s*([a-z][a-z.-]*\d[\w.-]*):?(?: |$)", hosts))]
+        hosts = "\n".join(other_text for name, other_text in others.items() if INVENTORY_FILE_PATTERN.match(name))
+        commands = [
+            *commands,
+            *(f"ssh {name}" for name in re.findall(r"(?m)^\s*([a-z][a-z.-]*\d[\w.-]*):?(?: |$)", hosts)),
+        ]
         with suppress(BadInput):  # A program can be run even if it cannot be parsed.
-            if not typed and command[0] in ("bash", "sh", "ansible-playbook"):
+            if not commands and command[0] in ("bash", "sh", "ansible-playbook"):
                 inferences = runbook.infer_clusters(
                     full_script.encode(), "a.yml" if command[0].startswith("a") else "a.sh"
                 )
     can_use_default = bool(command) or not inferences
     with suppress(BadInput):
-        inferences = inferences or runbook.infer_clusters(_build_outline_script(text, typed).encode(), "a.sh")
+        inferences = inferences or runbook.infer_clusters(_build_outline_script(text, commands).encode(), "a.sh")
     if not inferences:
         return spec
     first, requested = inferences[0].spec, {*zip(spec.node_names(), spec.addresses(), strict=True)}
@@ -259,7 +276,7 @@ def infer_program_cluster(
         return spec  # spec has everything that the program names, and its size matches or was chosen explicitly.
     nodes = dict(zip(first.addresses(), first.node_names(), strict=True))
     for inferred in inferences[1:]:
-        if inferred.named and inferred.node not in nodes.values():
+        if inferred.has_named_target and inferred.node not in nodes.values():
             unnamed = [
                 at for at in first.addresses()[: first.members] if nodes[at] == at and inferred.verb != PlanVerb.ADD
             ]
@@ -270,10 +287,12 @@ def infer_program_cluster(
     )
 
 
-def may_hide_node_names(path: Path, home: ClusterSpec) -> bool:
-    """Return whether the program ``path`` may take node names from variables, so that the cluster ``home`` is a guess.
+def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
+    """Return whether the program ``path`` may take node names from variables, so that the cluster ``original_spec`` is
+    a guess.
 
-    This is the case if it passes a variable where a node is expected, and does not name every node of ``home``.
+    This is the case if it passes a variable where a node is expected, and does not name every node of
+    ``original_spec``.
     """
     content = read_script(path)
     if not interpreter_command(path, content) and runbook.infer_clusters(content.encode(), path.name):
@@ -284,13 +303,13 @@ def may_hide_node_names(path: Path, home: ClusterSpec) -> bool:
     )
     if interpreter_command(path, content)[:1] == ["python3"]:  # Any argument can be a variable, in any spelling.
         uses = uses or re.search(r"""["' ](?:label\W+nodes?|ssh|drain|cordon)["' ]|\w+_node\(""", text)
-    return uses is not None and any(is_ip(name) or name not in text for name in home.node_names())
+    return uses is not None and any(is_ip(name) or name not in text for name in original_spec.node_names())
 
 
-def find_named_nodes(typed: Sequence[str]) -> dict[str, str]:
+def find_named_nodes(commands: Sequence[str]) -> dict[str, str]:
     """Map the nodes in commands and requests to "-" if a role label is removed, "=" if one is added, or else ""."""
     nodes: dict[str, str] = {}
-    for match in (match for text in typed for match in _NODE_ARGUMENT_PATTERN.finditer(text) if not is_ip(match[1])):
+    for match in (match for text in commands for match in _NODE_ARGUMENT_PATTERN.finditer(text) if not is_ip(match[1])):
         nodes[match[1]] = nodes.get(match[1]) or ((match[2] or "")[:1] if "role" in match[0] else "")
     return nodes
 

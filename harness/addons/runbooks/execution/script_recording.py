@@ -11,7 +11,7 @@ from itertools import groupby, pairwise
 
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun, describe_change
-from harness.cluster.recording import Mark, MarkKind, RecordedAttempt, RecordedStep, Recording
+from harness.cluster.recording import MarkKind, RecordedAttempt, RecordedStep, Recording, TimelineEvent
 from harness.rehearsal.single_run import RunSummary
 from harness.util.quoting import clean
 
@@ -25,10 +25,10 @@ def build_recording(script_run: ScriptRun, summary: RunSummary, cause: RecordedR
     recording, steps = script_run.judged.recording, tuple(_recorded_steps(script_run, cause))
     marks = [
         *recording.marks,
-        *(Mark(step.started, MarkKind.RUN, step.title) for step in steps),
-        *(Mark(at, MarkKind.RAFT, message) for at, message in script_run.told),
+        *(TimelineEvent(step.started, MarkKind.RUN, step.title) for step in steps),
+        *(TimelineEvent(at, MarkKind.RAFT, message) for at, message in script_run.container_actions),
         *_quorum_marks(script_run, counts_as_failure=summary.has_failed),
-        *([Mark(script_run.stall[0], MarkKind.BAD, script_run.stall[1])] if script_run.stall else []),
+        *([TimelineEvent(script_run.stall[0], MarkKind.BAD, script_run.stall[1])] if script_run.stall else []),
     ]
     ending = "it did not finish" if script_run.code is None else f"exit code {script_run.code}"
     return replace(
@@ -51,13 +51,16 @@ def _recorded_steps(result: ScriptRun, cause: RecordedRequest | None) -> Iterato
         yield RecordedStep(number, clean(describe_change(first)), (command,), first.at, max(first.at, ended), outcome)
 
 
-def _quorum_marks(result: ScriptRun, *, counts_as_failure: bool) -> Iterator[Mark]:
+def _quorum_marks(result: ScriptRun, *, counts_as_failure: bool) -> Iterator[TimelineEvent]:
     """Yield a mark whenever a database loses or regains quorum."""
     for database, margins in result.judged.recording.margins.items():
-        is_failure = counts_as_failure and str(database) not in result.leaderless
+        is_failure = counts_as_failure and str(database) not in result.leaderless_databases
         for before, after in pairwise(margins):
-            had_quorum, has_quorum = before.servers not in NO_QUORUM_MARGINS, after.servers not in NO_QUORUM_MARGINS
+            had_quorum, has_quorum = (
+                before.tolerated_failures not in NO_QUORUM_MARGINS,
+                after.tolerated_failures not in NO_QUORUM_MARGINS,
+            )
             if had_quorum and not has_quorum:
-                yield Mark(after.at, MarkKind.BAD if is_failure else MarkKind.RAFT, f"{database} loses quorum")
+                yield TimelineEvent(after.at, MarkKind.BAD if is_failure else MarkKind.RAFT, f"{database} loses quorum")
             elif has_quorum and not had_quorum:
-                yield Mark(after.at, MarkKind.RAFT, f"{database} regains quorum")
+                yield TimelineEvent(after.at, MarkKind.RAFT, f"{database} regains quorum")

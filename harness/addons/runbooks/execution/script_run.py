@@ -20,7 +20,7 @@ from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import LabClock, Over, ScriptClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import CallSite
-from harness.addons.lab.practice import Practice, PracticeResult, is_tidiness_violation, prepare
+from harness.addons.lab.practice import PracticeResult, PracticeSession, is_tidiness_violation, prepare
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -37,7 +37,7 @@ from harness.addons.runbooks.formats.source_file import rewrite_script_paths as 
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.event_tags import Outage
-from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
 from harness.cluster.recording import Margin, MarkKind, Recording
 from harness.cluster.spec import ClusterSpec
@@ -97,12 +97,12 @@ class ScriptRun:
     changes: tuple[RecordedRequest, ...]
     """The cluster changes in order, each with the script line that first requested it, if known."""
     judged: PracticeResult
-    hurt: bool
+    has_injected_fault: bool
     stopped: bool
     """Whether the run was cancelled. A cancelled run has no failures."""
     first: ClusterView
     """The initial state of the cluster."""
-    leaderless: tuple[str, ...] = ()
+    leaderless_databases: tuple[str, ...] = ()
     """The databases that initially had no leader, or that the script rebuilds."""
     refused: tuple[UnsupportedCommand, ...] = ()
     """The commands that the lab could not execute."""
@@ -112,15 +112,15 @@ class ScriptRun:
     Only failures before this time count against the script.
     """
     calls: tuple[RecordedRequest, ...] = ()
-    """The distinct kubectl and ssh calls. ``last`` is the most recent one."""
-    last: RecordedRequest | None = None
+    """The distinct kubectl and ssh calls. ``last_call`` is the most recent one."""
+    last_call: RecordedRequest | None = None
     made: tuple[tuple[int, Step], ...] = ()
     """The (change number, step) pairs observed in a fault-free run."""
     way: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
-    warned: bool = False
+    had_faults_before_start: bool = False
     """Whether all faults were injected before the script started, so that it could have detected them."""
-    told: tuple[tuple[float, str], ...] = ()
+    container_actions: tuple[tuple[float, str], ...] = ()
     """Actions that containers took on their own, such as a leader checker deleting a database."""
     lines_run: frozenset[tuple[str, int]] = frozenset()
     """The (file, line) pairs in the call stacks of ``calls``. The file is "" for the script itself."""
@@ -135,7 +135,7 @@ class ScriptRun:
     @property
     def _cause(self) -> RecoveryMistake | None:
         """The mistake, if the cluster was harmed without an injected fault."""
-        if self.mistake is None or self.hurt:
+        if self.mistake is None or self.has_injected_fault:
             return None
         return None if all(has_tag(text, ProblemKind.SCRIPT_FAILED) for text in self._symptoms) else self.mistake
 
@@ -145,40 +145,48 @@ class ScriptRun:
             return ()
         end = self.judged.end
         messages = [*end.lost]
-        if not self.hurt or self.warned:
-            lowest = self.judged.lowest.items()
+        if not self.has_injected_fault or self.had_faults_before_start:
+            lowest = self.judged.lowest_tolerance.items()
             messages += [
                 tag(f"{name} loses quorum", ProblemKind.QUORUM_LOST)
                 for name, value in lowest
-                if value < 0 and name not in self.leaderless
+                if value < 0 and name not in self.leaderless_databases
             ]
         if self.misled < math.inf:
             # A recovery stops the servers on purpose, so its loss of quorum is not a failure.
-            margins = [series for db, series in self.judged.recording.margins.items() if str(db) not in self.leaderless]
+            margins = [
+                series
+                for db, series in self.judged.recording.margins.items()
+                if str(db) not in self.leaderless_databases
+            ]
             before = any(
-                margin.servers in NO_QUORUM_MARGINS and margin.at <= self.misled
+                margin.tolerated_failures in NO_QUORUM_MARGINS and margin.at <= self.misled
                 for series in margins
                 for margin in series
             )
             return tuple(messages) if before else ()
         tolerated = list[NoLeader | Unresponsive]()
         # The script stopped during a recovery or between two kicks, where the operator can resume.
-        if self.hurt and self.code:
-            tolerated += [NoLeader(Database(name)) for name in self.leaderless]
+        if self.has_injected_fault and self.code:
+            tolerated += [NoLeader(Database(name)) for name in self.leaderless_databases]
             tolerated += [
                 Unresponsive(kick.address) for change in self.changes for kick in find_kicks(change, self.first)
             ]
         # P6 requires kicking the old server at an address first, but a rebuilt cluster never had that server.
-        broken = [problem for problem in end.violations if not (self.leaderless and find_invariant_id(problem) == "P6")]
+        broken = [
+            problem
+            for problem in end.violations
+            if not (self.leaderless_databases and find_invariant_id(problem) == "P6")
+        ]
         remaining = [*broken, *(problem for problem in end.problems if not has_tag(problem, *tolerated))]
         endless = self.code is None and bool(
-            messages or remaining or not self.hurt
+            messages or remaining or not self.has_injected_fault
         )  # Waiting for a lost node is harmless.
         # The script's remaining steps would resolve these violations.
-        unfinished = not self.hurt and all(find_invariant_id(problem) == "P9" for problem in remaining)
+        unfinished = not self.has_injected_fault and all(find_invariant_id(problem) == "P9" for problem in remaining)
         ends = [tag("the script does not finish", ProblemKind.SCRIPT_FAILED)] * endless
         messages += [*ends, *remaining] if unfinished else [*remaining, *ends]
-        if self.code and not self.hurt and not self.refused:
+        if self.code and not self.has_injected_fault and not self.refused:
             text = f"the script exits with code {self.code} although no fault was injected"
             messages.append(tag(text, ProblemKind.SCRIPT_FAILED))
         return tuple(messages)
@@ -191,7 +199,7 @@ class ScriptRun:
     @property
     def stall(self) -> tuple[float, str] | None:
         """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
-        databases = () if self.hurt or self.leaderless or self.failures else DATABASES
+        databases = () if self.has_injected_fault or self.leaderless_databases or self.failures else DATABASES
         stalls = [(b - a, a, db) for db in databases for a, b in self.judged.history.stalls(db, MAX_STALL_SECONDS)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
         return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
@@ -201,12 +209,12 @@ class ScriptRun:
         """The event log of the script's changes and the cluster's events, as (time, message) pairs."""
         # One command may delete several pods, so deduplicate by message.
         change_times = {describe_change(change): change.at for change in reversed(self.changes)}
-        events = [*((at, text) for text, at in change_times.items()), *self.told]
+        events = [*((at, text) for text, at in change_times.items()), *self.container_actions]
         events += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT]
         for database, margins in self.judged.recording.margins.items():
             for before, margin in pairwise(margins):
-                lost = margin.servers in NO_QUORUM_MARGINS
-                if lost != (before.servers in NO_QUORUM_MARGINS):
+                lost = margin.tolerated_failures in NO_QUORUM_MARGINS
+                if lost != (before.tolerated_failures in NO_QUORUM_MARGINS):
                     text = f"{database}: {'quorum lost' if lost else 'quorum regained'}"
                     events.append((margin.at, tag(text, Outage.NO_QUORUM) if lost else text))
         events += [self.stall] if self.stall else []
@@ -219,7 +227,7 @@ class ScriptRun:
     @property
     def waiting_line(self) -> int:
         """The line at which the script was waiting when it was terminated, or 0 if it exited or the line is unknown."""
-        return self.last.line if self.code is None and self.last is not None else 0
+        return self.last_call.line if self.code is None and self.last_call is not None else 0
 
     @property
     def suspect_change(self) -> RecordedRequest | None:
@@ -227,13 +235,13 @@ class ScriptRun:
         if self._cause is not None:
             return self.changes[self._cause.change - 1]
         failure_times = [
-            at for at, message in self.event_log if has_tag(message, Outage.NO_QUORUM) and not self.leaderless
+            at for at, message in self.event_log if has_tag(message, Outage.NO_QUORUM) and not self.leaderless_databases
         ]
         failure_times += [float(when[1]) for fault in self.failures if (when := re.match(r"\w+: (\d+) s: ", fault))]
         # A stall starts at the last successful write, so allow time for the next one.
         failure_times += [self.stall[0] + 2 * SERVER_STOP_SECONDS] if self.stall else []
-        if self.code != 0 and not failure_times and self.last is not None and self.last.line:
-            return self.last
+        if self.code != 0 and not failure_times and self.last_call is not None and self.last_call.line:
+            return self.last_call
         before = [
             change for change in self.changes if change.at <= min(failure_times, default=math.inf) - SERVER_STOP_SECONDS
         ]
@@ -247,10 +255,10 @@ class ScriptRun:
     def summary(self, case: Case) -> RunSummary:
         """Convert the run to the summary format of a procedure rehearsal."""
         history, recording = self.judged.history, self.judged.recording
-        lowest = min(self.judged.lowest.values(), default=0)
+        lowest = min(self.judged.lowest_tolerance.values(), default=0)
         end = self.judged.end
         unsafe = end.lost or not all(map(is_tidiness_violation, end.violations)) or self.has_lost_quorum
-        verdict = Verdict.REFUSED if self.code and (self.hurt or self.failures) else Verdict.DONE
+        verdict = Verdict.REFUSED if self.code and (self.has_injected_fault or self.failures) else Verdict.DONE
         if self.has_harmed_cluster or (self.code is None and self.failures):
             verdict = Verdict.UNSAFE if unsafe else Verdict.STUCK
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
@@ -260,7 +268,7 @@ class ScriptRun:
             reasons=self.failures,
             ends=(str(self.code),),
             stalls=stalls,
-            recovers=bool(self.leaderless),
+            recovers=bool(self.leaderless_databases),
             at_zero=_seconds_at_tolerance(recording, (0,)),
             without=_seconds_at_tolerance(recording, NO_QUORUM_MARGINS),
             lowest=lowest,
@@ -274,10 +282,10 @@ NO_QUORUM_MARGINS = (None, *range(-9, 0))
 """The fault tolerance values that mean no quorum. None means that no server responds."""
 
 
-def describe_change(asked: RecordedRequest) -> str:
+def describe_change(request: RecordedRequest) -> str:
     """Describe a change, including its source line if known."""
-    where = f"line {asked.line}{asked.file and f' of {asked.file}'}: " if asked.line else ""
-    return where + (asked.typed or f"{asked.what} by {asked.by}")
+    where = f"line {request.line}{request.file and f' of {request.file}'}: " if request.line else ""
+    return where + (request.typed or f"{request.what} by {request.client_name}")
 
 
 def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None]) -> float:
@@ -287,7 +295,11 @@ def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None
 
     def total_seconds(margins: Sequence[Margin]) -> float:
         ends = [*(margin.at for margin in margins[1:]), recording.ended]
-        return sum(end - margin.at for margin, end in zip(margins, ends, strict=True) if margin.servers in tolerances)
+        return sum(
+            end - margin.at
+            for margin, end in zip(margins, ends, strict=True)
+            if margin.tolerated_failures in tolerances
+        )
 
     return max(map(total_seconds, recording.margins.values()), default=0.0)
 
@@ -295,7 +307,7 @@ def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None
 def run_script(
     path: Path,
     spec: ClusterSpec,
-    hits: Sequence[PlannedFault] = (),
+    planned_faults: Sequence[PlannedFault] = (),
     seed: int | None = None,
     stopped: Callable[[], bool] = lambda: False,
     *,
@@ -314,8 +326,8 @@ def run_script(
     script. In a run with a fault, an unsupported command is recorded as refused instead.
 
     Args:
-        hits: The faults. Their steps are 1-based change numbers, and 0 injects a fault before the script starts.
-        moved: Whether a member other than the first in NODE_IPS is the leader.
+        planned_faults: The faults. Their steps are 1-based change numbers, and 0 injects a fault before the script
+        starts. moved: Whether a member other than the first in NODE_IPS is the leader.
         data: The content to run instead of the whole file, such as one procedure of a runbook.
         last: The change after which to terminate the script. The time limit is then :data:`SHORT_RUN_SECONDS`.
         way: The required execution method, or "" to allow both.
@@ -324,34 +336,38 @@ def run_script(
         inconsistent: A node whose servers report inconsistent data in their storage status.
     """
     program, why = PreparedProgram.from_file(path, spec, arguments, data, node), "it is not a shell script"
-    if way == SANDBOX or "\r" in program.texts[""]:
+    if way == SANDBOX or "\r" in program.file_contents[""]:
         why = "the sandbox was requested" if way == SANDBOX else "it has Windows line endings"
     elif oversized := [
-        name for name, source in program.shown.items() if name not in program.texts and source.is_file()
+        name for name, source in program.visible_paths.items() if name not in program.file_contents and source.is_file()
     ]:
         why = f"{oversized[0]} is too large for the interpreter"
     elif program.command[0] == "bash":
         with closing(_create_cluster(spec, seed, move_leader=moved)) as cluster:
             changes, (interpreted, parts) = ChangeLog(cluster, times := ScriptClock(cluster)), program.for_interpreter()
-            called_texts = {name: at_home(text, interpreted.shown) for name, text in interpreted.texts.items() if name}
+            called_texts = {
+                name: at_home(text, interpreted.visible_paths)
+                for name, text in interpreted.file_contents.items()
+                if name
+            }
             player = RunbookInterpreter(
                 changes,
                 path.name,
-                interpreted.page or interpreted.texts[""],
+                interpreted.runbook_text or interpreted.file_contents[""],
                 called_texts,
-                interpreted.here,
-                page=bool(interpreted.page),
+                interpreted.current_node,
+                page=bool(interpreted.runbook_text),
             )
             player.pace, player.lenient = pace, bool(node)
             if inconsistent:
                 player.containers.report_inconsistent_data(inconsistent)
             practice, supervisor, code, why = (
-                Practice(cluster, times),
-                _RunSupervisor(changes, hits, last, stopped),
+                PracticeSession(cluster, times),
+                _RunSupervisor(changes, planned_faults, last, stopped),
                 None,
                 "",
             )
-            if program.anew:
+            if program.rebuilds_databases:
                 practice.stop_writes()
             times.until, times.stopped = supervisor.deadline, supervisor.is_over
             try:
@@ -367,7 +383,7 @@ def run_script(
             except Unknown as unknown:
                 why = f"line {player.line}: {unknown}"
                 player.containers.record_unsupported(str(unknown))
-            if not why or ((hits or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
+            if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
                     interpreted, practice, 127 if why else code, output, player.containers.unknown
@@ -387,19 +403,19 @@ def run_script(
         raise BadInput(
             f"cannot interpret {path} ({why}), and the sandbox is unavailable",
             why=unavailable_reason,
-            todo=sandbox.INSTALL,
+            todo=sandbox.INSTALL_COMMAND,
         )
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
-    with open_sandbox_lab(spec, seed, moved=moved) as lab:
-        if program.anew:
-            lab.server.call_between_requests(lab.books.stop_writes)
+    with open_sandbox_lab(spec, seed, move_leader=moved) as lab:
+        if program.rebuilds_databases:
+            lab.server.call_between_requests(lab.practice.stop_writes)
         if inconsistent:
             lab.server.call_between_requests(partial(lab.server.report_inconsistent_data, inconsistent))
-        supervisor = _RunSupervisor(lab.server, hits, last, stopped, lab)
+        supervisor = _RunSupervisor(lab.server, planned_faults, last, stopped, lab)
         code = _run_in_sandbox(lab, program, supervisor.is_over)
         result = lab.server.call_between_requests(
-            partial(supervisor.result, program, lab.books, code, lab.read_output(), lab.server.unknown)
+            partial(supervisor.result, program, lab.practice, code, lab.read_output(), lab.server.unsupported_requests)
         )
         return replace(result, way=f"{SANDBOX} ({why})")
 
@@ -453,7 +469,7 @@ class _RunSupervisor:
                 (self._observer.before if position is Position.BEFORE else self._observer.after)(request)
             if (request.number, position) == (last, Position.AFTER):
                 self.deadline = -math.inf
-                for box in lab.boxes if lab else ():
+                for box in lab.sandboxes if lab else ():
                     box.kill()
 
         changes.before_change, changes.after_change = (
@@ -467,7 +483,7 @@ class _RunSupervisor:
     def result(
         self,
         program: PreparedProgram,
-        practice: Practice,
+        practice: PracticeSession,
         code: int | None,
         output: str,
         noted: Mapping[str, Mapping[CallSite, float]],
@@ -501,7 +517,7 @@ class _RunSupervisor:
         ]
         for request in missing:
             unsupported = judged_refusal(
-                request, program.texts[request.file].splitlines(), shell=program.command[0] == "bash"
+                request, program.file_contents[request.file].splitlines(), shell=program.command[0] == "bash"
             )
             # The refused command ended the script, for example because of set -e.
             ended = bool(code) and (not hits or request.typed == change_log.call[0])
@@ -510,7 +526,9 @@ class _RunSupervisor:
             refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
             misled = min(misled, request.at) if refused[-1].decides else misled
         # Restoring database files requires stopping the servers.
-        rebuilds = program.anew or any(installs_database_file(request.typed.split() or [""]) for request in changes)
+        rebuilds = program.rebuilds_databases or any(
+            installs_database_file(request.typed.split() or [""]) for request in changes
+        )
         rebuilds = rebuilds or self._recovery.has_installed_files or bool(skipped_copies)
         frames = (frame for _, lines, files in change_log.calls for frame in zip_longest(lines, files[: len(lines)]))
         lines_run = frozenset(
@@ -526,8 +544,8 @@ class _RunSupervisor:
                 calls.get(change_log.call),
                 tuple(self._observer.observed_steps),
             ),
-            warned=bool(hits) and not any(hit.step for hit in hits),
-            told=self._cluster.told(),
+            had_faults_before_start=bool(hits) and not any(hit.step for hit in hits),
+            container_actions=self._cluster.told(),
             lines_run=lines_run,
             mistake=self._recovery.mistake,
         )
@@ -549,21 +567,21 @@ class SandboxLab:
 
     folder: Path
     cluster: SimulatedExecutor
-    times: LabClock
+    clock: LabClock
     server: ApiServer
-    books: Practice
-    boxes: list[sandbox.Sandbox] = field(default_factory=list)
+    practice: PracticeSession
+    sandboxes: list[sandbox.Sandbox] = field(default_factory=list)
 
-    def start_sandbox(self, box: sandbox.Sandbox) -> None:
+    def start_sandbox(self, new_sandbox: sandbox.Sandbox) -> None:
         """Connect a sandbox to this lab and start its program."""
-        self.server.serve_sandbox(*box.sockets)
-        self.boxes.append(box)
-        if isinstance(self.times, SandboxClock):
-            self.times.version = lambda: self.server.objects.watched_changes
-            self.times.connected = lambda: self.server.connections > 0
-            self.times.watched = lambda: bool(self.server.objects.watched)
-            self.times.idle_marker = lambda: sandbox.idle_schedule_count(self.boxes)
-        box.start_script()
+        self.server.serve_sandbox(*new_sandbox.sockets)
+        self.sandboxes.append(new_sandbox)
+        if isinstance(self.clock, SandboxClock):
+            self.clock.version = lambda: self.server.objects.watched_changes
+            self.clock.connected = lambda: self.server.connection_count > 0
+            self.clock.watched = lambda: bool(self.server.objects.watched)
+            self.clock.idle_marker = lambda: sandbox.idle_schedule_count(self.sandboxes)
+        new_sandbox.start_script()
 
     def read_output(self) -> str:
         return read_tail(self.folder / "output", MAX_OUTPUT_BYTES)
@@ -573,27 +591,28 @@ class SandboxLab:
 def open_sandbox_lab(
     spec: ClusterSpec,
     seed: int | None,
-    timed: Callable[[SimulatedExecutor], LabClock] = SandboxClock,
+    create_clock: Callable[[SimulatedExecutor], LabClock] = SandboxClock,
     *,
-    moved: bool = False,
+    move_leader: bool = False,
 ) -> Iterator[SandboxLab]:
     """Create a temporary lab with an API server.
 
-    ``timed`` creates the clock. If ``moved`` is set, a member other than the first in NODE_IPS is the leader.
+    ``create_clock`` creates the clock. If ``move_leader`` is set, a member other than the first in NODE_IPS is the
+    leader.
     """
     from harness.addons.lab.server.app import ApiServer
 
-    cluster = _create_cluster(spec, seed, move_leader=moved)
-    run_directories.sweep()
+    cluster = _create_cluster(spec, seed, move_leader=move_leader)
+    run_directories.remove_abandoned_directories()
     folder = run_directories.make_run_directory()
     try:
         (folder / "inventory").write_text(build_inventory(spec), encoding="utf-8")
-        times = timed(cluster)
+        times = create_clock(cluster)
         with closing(cluster), closing(ApiServer(cluster, times=times)) as server:
             server.write_kubeconfig(folder / KUBECONFIG, port=sandbox.API_PORT)
             (folder / "output").touch()
             yield SandboxLab(
-                folder, cluster, times, server, server.call_between_requests(lambda: Practice(cluster, times))
+                folder, cluster, times, server, server.call_between_requests(lambda: PracticeSession(cluster, times))
             )
     finally:
         shutil.rmtree(folder, ignore_errors=True)
@@ -610,7 +629,7 @@ def build_inventory(spec: ClusterSpec) -> str:
 
 def _run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Callable[[], bool]) -> int | None:
     """Run the program and return its exit code, or None if it times out or ``should_stop`` returns true first."""
-    options = [*program.mounts(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.here]
+    options = [*program.mount_options(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.current_node]
     options += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
     (fault_marker := lab.folder / "hurt").touch()
     options += ["--ro-bind", str(fault_marker), "/lab/hurt"]
@@ -620,14 +639,14 @@ def _run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Call
             until = time.monotonic() + MAX_WALL_CLOCK_SECONDS
             while (code := box.process.poll()) is None and not should_stop() and time.monotonic() < until:
                 time.sleep(0.02)
-        lab.boxes.clear()
+        lab.sandboxes.clear()
     return code
 
 
-def schedule_fault(cluster: SimulatedExecutor, hit: PlannedFault, wait: float) -> None:
-    """Schedule the fault ``hit`` to start in ``wait`` simulated seconds."""
-    for after, kind in get_fault(hit.trouble).faults:
-        fault = _build_fault(cluster, hit, kind)
+def schedule_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, wait: float) -> None:
+    """Schedule the fault ``planned_fault`` to start in ``wait`` simulated seconds."""
+    for after, kind in get_fault(planned_fault.trouble).faults:
+        fault = _build_fault(cluster, planned_fault, kind)
         if not all(fault.nodes):
             continue  # There is no peer node for this fault.
         if wait + after:
@@ -647,19 +666,19 @@ def _build_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, kind: 
     return Fault(kind, nodes)
 
 
-def end_faults(cluster: SimulatedExecutor, times: LabClock, hits: Sequence[PlannedFault]) -> None:
+def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> None:
     """Wait for all scheduled faults, end the persistent ones, and wait for machines and pods to recover."""
-    for hit in hits:
-        times.skip(DURING_DELAY_SECONDS + get_fault(hit.trouble).duration)
-        lasting = [PROPERTIES[kind].ended_by for _, kind in get_fault(hit.trouble).faults]
-        for end in ENDS:
+    for hit in planned_faults:
+        clock.skip(DURING_DELAY_SECONDS + get_fault(hit.trouble).duration)
+        lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(hit.trouble).faults]
+        for end in CLEARING_FAULTS:
             if end in lasting:
                 cluster.inject(_build_fault(cluster, hit, end))
-    if hits:
-        times.skip(DETECTION_SECONDS)
+    if planned_faults:
+        clock.skip(DETECTION_SECONDS)
 
     def has_recovered() -> bool:
-        pods = [pod for pod in cluster.view().pods if hits or pod.node is not None]
+        pods = [pod for pod in cluster.view().pods if planned_faults or pod.node is not None]
         return all(machine.powered for machine in cluster.machines) and all(pod.ready for pod in pods)
 
     with suppress(WaitTimeout):

@@ -119,7 +119,7 @@ def _parse_playbook(text: str, numbers: Sequence[int]) -> list[SourceCommand] | 
         lines = list(zip(numbers, text.splitlines(), strict=False))
         first = next((pair for pair in lines if tools.reaches_cluster(pair[1])), lines[0])
         expected = f"valid Ansible YAML ({getattr(error, 'problem', '') or 'the playbook is too large'})"
-        return [SourceCommand(*first, aside=expected, alone=True)]
+        return [SourceCommand(*first, aside=expected, runs_in_own_shell=True)]
     if not isinstance(items, list) or not all(isinstance(item, _YamlMapping) for item in items):
         return None
     plays = [bool({"hosts", "import_playbook", *_TASK_SECTIONS} & set(item)) for item in items]
@@ -238,13 +238,16 @@ def _task_commands(item: _YamlMapping, play: _Play) -> Iterator[SourceCommand]:
             filled = re.sub(r"\{\{ *(\w+) *\}\}", lambda match: play.variables.get(match[1], match[0]), command)
             text = _wrap_in_loops(filled, item)
             aside = _EXPECTED_NO_CONDITION if play.condition else ""
-            yield SourceCommand(item.lines[module], text, host=play.hosts, aside=aside, alone=True)
+            yield SourceCommand(item.lines[module], text, host=play.hosts, aside=aside, runs_in_own_shell=True)
 
 
 def _unsupported_entry(item: _YamlMapping, name: str, expected: str) -> SourceCommand:
     value = item[name]
     return SourceCommand(
-        item.lines[name], f"{name}: {value if isinstance(value, str) else ''}".strip(), aside=expected, alone=True
+        item.lines[name],
+        f"{name}: {value if isinstance(value, str) else ''}".strip(),
+        aside=expected,
+        runs_in_own_shell=True,
     )
 
 

@@ -27,8 +27,8 @@ from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Step, from_dict
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
 
-PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
-STEP = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
+PLAN_MARKER_PATTERN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
+STEP_MARKER_PATTERN = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
 
 _PLAN_DATA_LINE_PATTERN = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
 """A comment line that holds part of an exported script's machine-readable plan."""
@@ -71,7 +71,7 @@ def is_script(text: str) -> bool:
 def is_export(data: bytes) -> bool:
     """Return whether ``data`` is a runbook or script that ``ovnswap plan`` exported."""
     text = data.decode(errors="replace")
-    return any(mark.search(text) for mark in (PLAN, _SCRIPT_DIGEST_PATTERN, _PLAN_DATA_LINE_PATTERN))
+    return any(mark.search(text) for mark in (PLAN_MARKER_PATTERN, _SCRIPT_DIGEST_PATTERN, _PLAN_DATA_LINE_PATTERN))
 
 
 ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]
@@ -83,7 +83,7 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
     The plan's nodes are checked against the cluster only if ``view`` is given.
     """
     lines = [line.rstrip() for line in text.splitlines()]
-    head = next((match for line in lines if (match := PLAN.fullmatch(line))), None)
+    head = next((match for line in lines if (match := PLAN_MARKER_PATTERN.fullmatch(line))), None)
     if head is None:
         return _read_script(text, view)
     steps: list[Step] = []
@@ -198,7 +198,7 @@ def _read_step_marker(section: list[str]) -> tuple[Step, dict[str, Any], str] | 
 
     Return None if the comment is invalid.
     """
-    mark = next((match for line in section if (match := STEP.fullmatch(line))), None)
+    mark = next((match for line in section if (match := STEP_MARKER_PATTERN.fullmatch(line))), None)
     try:
         data = json.loads(mark[1]) if mark else {}
         seal = data.pop("seal")
@@ -218,7 +218,11 @@ def _read_section(
     mark, commands, title = _read_step_marker(lines), _code_block_lines(lines, number), lines[0].removeprefix("## ")
     if mark is not None and mark[2] == compute_step_checksum(mark[1], [text for _, text in commands]):
         return [(mark[0], number, title)], []
-    if not commands and mark is None and any(STEP.fullmatch(line) or reaches_cluster(line) for line in lines):
+    if (
+        not commands
+        and mark is None
+        and any(STEP_MARKER_PATTERN.fullmatch(line) or reaches_cluster(line) for line in lines)
+    ):
         return [], [UnrecognizedLine(number, lines[0], "the commands of this section in a fenced code block")]
     if len(commands) > MAX_EDITED_LINES:
         return [], [UnrecognizedLine(number, lines[0], f"at most {MAX_EDITED_LINES} lines of commands in a section")]

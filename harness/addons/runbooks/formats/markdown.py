@@ -156,7 +156,7 @@ class _RunbookParser:
                 paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2].replace("\n", " ")
                 self._machines = line_hosts or machines.find_named_hosts(paragraph) or self._machines
                 prose = " ".join(self._prose)
-                command = SourceCommand(number, text, prose, piece.host, piece.aside, above=self._machines)
+                command = SourceCommand(number, text, prose, piece.host, piece.aside, mentioned_hosts=self._machines)
                 if not piece.aside:
                     self._last, self._prose = command, []
                     self._output_detector.end_table()

@@ -24,7 +24,7 @@ MAX_LINE_BYTES = 8192
 """The maximum line length in bytes. An exported step has a few hundred."""
 MAX_CALLED_FILE_BYTES, MAX_CALLED_FILES = 200_000, 200
 """The size limit in bytes for a called file, and the maximum number of called files to read."""
-INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
+INVENTORY_FILE_PATTERN = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
 PLACEHOLDER_OPEN, PLACEHOLDER_CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
 """Private-use characters that replace a placeholder's brackets and spaces."""
 _PLACEHOLDER_PATTERN = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
@@ -42,8 +42,8 @@ class SourceCommand:
     Attributes:
         host: The host named in the prompt.
         aside: Set if the command may be just a mention. It describes how to write the command if it should be run.
-        alone: Whether a program runs the command in a separate shell, so that no operator reads its output.
-        above: The machines named in the preceding text (see :mod:`.host_hints`).
+        runs_in_own_shell: Whether a program runs the command in a separate shell, so that no operator reads its output.
+        mentioned_hosts: The machines named in the preceding text (see :mod:`.host_hints`).
     """
 
     line: int
@@ -51,8 +51,8 @@ class SourceCommand:
     prose: str = ""
     host: str = ""
     aside: str = ""
-    alone: bool = False
-    above: str = ""
+    runs_in_own_shell: bool = False
+    mentioned_hosts: str = ""
     output: list[tuple[int, str]] = field(default_factory=list)
 
 
@@ -162,7 +162,7 @@ def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[s
     root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
     siblings = {entry.name for entry in root.iterdir() if not entry.name.startswith(".")} - {path.name}
     if interpreter_command(path, read_script(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
-        content += " ".join([" group_vars host_vars", *filter(INVENTORY.fullmatch, sorted(siblings))])
+        content += " ".join([" group_vars host_vars", *filter(INVENTORY_FILE_PATTERN.fullmatch, sorted(siblings))])
     paths, texts, unread = dict[str, Path](), dict[str, str](), [content]
     while unread:
         for word in dict.fromkeys(re.findall(r"\w[\w./-]*", unread.pop())):

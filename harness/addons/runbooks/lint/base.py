@@ -16,7 +16,7 @@ from harness.util.shipped import document_sections
 S = TypeVar("S", bound=Step)
 
 ERROR, WARNING, NOTE = "error", "warning", "note"
-MEMBERSHIP = ("remove", "add", "replace")
+MEMBERSHIP_VERBS = ("remove", "add", "replace")
 REPAIR, RECOVERY = "repair", "recover"
 _WRITE_COMMAND_PATTERN = re.compile(
     r"kubectl .*\b(?:apply|patch|edit|replace|create)\b|\bhelm\b|\bansible|^\S+\.(?:sh|bash|py)\b"
@@ -125,17 +125,17 @@ class Rule:
 
     id: str
     level: str
-    why: str
-    fact: str
+    consequence: str
+    reference: str
     fix: str
     check: Callable[[LintContext], LintProblems]
-    verbs: tuple[str, ...] = MEMBERSHIP
+    verbs: tuple[str, ...] = MEMBERSHIP_VERBS
     """The kinds of procedure to which the rule applies."""
     hazards: tuple[int, ...] = ()
     """The numbers of the known hazards that the rule detects (see ``scenarios/corpus``)."""
 
-    def finding(self, file: str, line: int, seen: str) -> LintFinding:
-        return LintFinding(self.id, self.level, file, line, seen, self.why, self.fact, self.fix)
+    def finding(self, file: str, line: int, problem: str) -> LintFinding:
+        return LintFinding(self.id, self.level, file, line, problem, self.consequence, self.reference, self.fix)
 
 
 DEFAULT_FIX = "restore the exported steps, or generate a new plan with `ovnswap plan`"
@@ -150,7 +150,7 @@ def build_rule(
     check: Callable[[LintContext], LintProblems],
     *,
     level: str = ERROR,
-    verbs: tuple[str, ...] = MEMBERSHIP,
+    verbs: tuple[str, ...] = MEMBERSHIP_VERBS,
     hazards: tuple[int, ...] = (),
 ) -> Rule:
     """Build a rule with the explanation, source and fix from its section of rules.md."""

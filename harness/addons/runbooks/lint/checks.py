@@ -30,37 +30,37 @@ def _find_kick_steps(context: LintContext) -> list[tuple[int, int, Database, str
     ]
 
 
-def check_both_databases_kicked(looked: LintContext) -> LintProblems:
-    kicks = _find_kick_steps(looked)
+def check_both_databases_kicked(context: LintContext) -> LintProblems:
+    kicks = _find_kick_steps(context)
     kicked = [database for _, _, database, _ in kicks]
     if kicks and len(set(kicked)) == 1:
         missing = next(database for database in DATABASES if database not in kicked)
         yield kicks[0][1], tag(f"the node is kicked from {kicked[0]} but not from {missing}", RunbookProblem.OMISSION)
 
 
-def check_kick_present(looked: LintContext) -> LintProblems:
-    if looked.removes_node and not _find_kick_steps(looked):
-        yield looked.last_line, tag("the old node is never kicked from nb or sb", RunbookProblem.OMISSION)
+def check_kick_present(context: LintContext) -> LintProblems:
+    if context.removes_node and not _find_kick_steps(context):
+        yield context.last_line, tag("the old node is never kicked from nb or sb", RunbookProblem.OMISSION)
 
 
-def check_kicked_server(looked: LintContext) -> LintProblems:
-    old = looked.old_address
-    for _, line, database, host in _find_kick_steps(looked):
+def check_kicked_server(context: LintContext) -> LintProblems:
+    old = context.old_address
+    for _, line, database, host in _find_kick_steps(context):
         if host != old:
             yield line, f"{host} is kicked from {database}" + (f", but the node to remove is {old}" if old else "")
 
 
-def check_health_before_kick(looked: LintContext) -> LintProblems:
-    first = next(looked.find_steps(steps.Kick), None)
-    if first is not None and not looked.before(first[0], steps.AwaitInOrder):
+def check_health_before_kick(context: LintContext) -> LintProblems:
+    first = next(context.find_steps(steps.Kick), None)
+    if first is not None and not context.before(first[0], steps.AwaitInOrder):
         yield first[1], "the first kick runs without a check that every member of nb and sb is responding"
 
 
-def check_kick_confirmed(looked: LintContext) -> LintProblems:
-    for at, line, step in looked.find_steps(steps.Step):
+def check_kick_confirmed(context: LintContext) -> LintProblems:
+    for at, line, step in context.find_steps(steps.Step):
         if not isinstance(step, steps.Kick | steps.Leave):
             continue
-        for later in looked.steps[at + 1 :]:
+        for later in context.steps[at + 1 :]:
             if isinstance(later, steps.ConfirmKicked) and later.database is step.database:
                 break
             if not later.read_only:
@@ -98,31 +98,31 @@ def _is_old_pod_deleted_first(context: LintContext, at: int) -> bool:
     return awaited or slept >= NOT_READY_SECONDS or (deleted and context.before(at, steps.Unlabel))
 
 
-def check_scale_down_timing(looked: LintContext) -> LintProblems:
-    for at, line, step in _find_scale_down_steps(looked):
-        if not isinstance(step, steps.ScaleIn) and not _is_old_pod_deleted_first(looked, at):
+def check_scale_down_timing(context: LintContext) -> LintProblems:
+    for at, line, step in _find_scale_down_steps(context):
+        if not isinstance(step, steps.ScaleIn) and not _is_old_pod_deleted_first(context, at):
             yield (
                 line,
                 f"ovn-central is scaled to {step.replicas} without waiting for the old node's pod to become NotReady",
             )
 
 
-def check_label_removed(looked: LintContext) -> LintProblems:
-    if not looked.removes_node:
+def check_label_removed(context: LintContext) -> LintProblems:
+    if not context.removes_node:
         return
-    for at, line, _ in _find_scale_down_steps(looked):
-        if not looked.before(at, steps.Unlabel):
+    for at, line, _ in _find_scale_down_steps(context):
+        if not context.before(at, steps.Unlabel):
             yield line, "ovn-central is scaled down while the old node still has the label"
             return
-    if not any(looked.find_steps(steps.Unlabel)):
-        yield looked.last_line, tag("the label is never removed from the old node", RunbookProblem.OMISSION)
+    if not any(context.find_steps(steps.Unlabel)):
+        yield context.last_line, tag("the label is never removed from the old node", RunbookProblem.OMISSION)
 
 
-def check_scale_present(looked: LintContext) -> LintProblems:
-    if looked.book.exported is None and looked.book.verb != PlanVerb.REPLACE and not _find_scale_steps(looked):
+def check_scale_present(context: LintContext) -> LintProblems:
+    if context.book.exported is None and context.book.verb != PlanVerb.REPLACE and not _find_scale_steps(context):
         yield (
-            looked.last_line,
-            tag(f"ovn-central is not scaled {'down' if looked.removes_node else 'up'}", RunbookProblem.OMISSION),
+            context.last_line,
+            tag(f"ovn-central is not scaled {'down' if context.removes_node else 'up'}", RunbookProblem.OMISSION),
         )
 
 
@@ -135,20 +135,20 @@ def _is_paused(context: LintContext, at: int) -> bool:
     return is_paused
 
 
-def check_final_replicas(looked: LintContext) -> LintProblems:
+def check_final_replicas(context: LintContext) -> LintProblems:
     """Check that ovn-central's final replica count equals the number of members.
 
     A scale step that ``ovnswap plan`` exported and that was not edited is assumed to be correct.
     """
-    scales, export = _find_scale_steps(looked), looked.book.exported
+    scales, export = _find_scale_steps(context), context.book.exported
     if not scales:
         return
     _, line, step = scales[-1]
     exported = export.exported_steps if export is not None else ()
     if exported is None or step in exported:
         return
-    old, new = looked.old_address, looked.new_address
-    members = {*lookup.read_node_ips(looked.view), *([new] if new else [])} - {old}
+    old, new = context.old_address, context.new_address
+    members = {*lookup.read_node_ips(context.view), *([new] if new else [])} - {old}
     if step.replicas != len(members):
         yield (
             line,
@@ -156,27 +156,27 @@ def check_final_replicas(looked: LintContext) -> LintProblems:
         )
 
 
-def check_scale_before_node_ips(looked: LintContext) -> LintProblems:
-    scales = _find_scale_steps(looked)
-    for at, line, _ in looked.node_ips_changes():
-        if scales and at < scales[0][0] and not _is_paused(looked, at):
+def check_scale_before_node_ips(context: LintContext) -> LintProblems:
+    scales = _find_scale_steps(context)
+    for at, line, _ in context.node_ips_changes():
+        if scales and at < scales[0][0] and not _is_paused(context, at):
             yield line, "NODE_IPS is set before ovn-central is scaled"
             return
 
 
-def check_new_node_not_first(looked: LintContext) -> LintProblems:
-    new = looked.new_address
-    for _, line, step in looked.node_ips_changes():
+def check_new_node_not_first(context: LintContext) -> LintProblems:
+    new = context.new_address
+    for _, line, step in context.node_ips_changes():
         if new and step.addresses[:1] == (new,):
             yield line, f"the new node {new} is listed first in NODE_IPS"
 
 
-def check_final_node_ips(looked: LintContext) -> LintProblems:
-    old, new = looked.old_address, looked.new_address
-    expected = [a for a in lookup.read_node_ips(looked.view) if a != old] + [new] * bool(new)
-    changes = list(looked.node_ips_changes())
+def check_final_node_ips(context: LintContext) -> LintProblems:
+    old, new = context.old_address, context.new_address
+    expected = [a for a in lookup.read_node_ips(context.view) if a != old] + [new] * bool(new)
+    changes = list(context.node_ips_changes())
     if not changes:
-        yield looked.last_line, tag("NODE_IPS of ovn-central is never updated", RunbookProblem.OMISSION)
+        yield context.last_line, tag("NODE_IPS of ovn-central is never updated", RunbookProblem.OMISSION)
         return
     _, line, step = changes[-1]
     for address in sorted(set(step.addresses) - set(expected)):
@@ -185,19 +185,19 @@ def check_final_node_ips(looked: LintContext) -> LintProblems:
         yield line, f"NODE_IPS is missing the member {address}"
 
 
-def check_rollout_keeps_quorum(looked: LintContext) -> LintProblems:
+def check_rollout_keeps_quorum(context: LintContext) -> LintProblems:
     """Find steps after which an uncontrolled rollout or eviction would restart enough members to lose quorum."""
-    forecast = Forecast.from_view(looked.view)
-    for at, written in enumerate(looked.book.steps):
+    forecast = Forecast.from_view(context.view)
+    for at, written in enumerate(context.book.steps):
         impact = written.step.impact(forecast)
         during = min(impact.during.standing(database).margin for database in DATABASES)
         restarts = steps.SetEnv | steps.DeletePod | steps.Drain | steps.RestartRollout | steps.UpgradeChart
         # In a replacement, the rollout starts with the old member's pod, and the new member votes before the next pod
         # stops.
         is_replaced_first = (
-            looked.book.newcomer and looked.before(at, steps.Label) and _is_old_pod_deleted_first(looked, at)
+            context.book.newcomer and context.before(at, steps.Label) and _is_old_pod_deleted_first(context, at)
         )
-        if during < 0 and isinstance(written.step, restarts) and not _is_paused(looked, at) and not is_replaced_first:
+        if during < 0 and isinstance(written.step, restarts) and not _is_paused(context, at) and not is_replaced_first:
             members = max(len(forecast.standing(database).members) for database in DATABASES)
             action = (
                 "setting NODE_IPS" if isinstance(written.step, steps.SetEnv) else f'the step "{written.step.title}"'
@@ -206,9 +206,9 @@ def check_rollout_keeps_quorum(looked: LintContext) -> LintProblems:
         forecast = impact.after
 
 
-def check_central_rollout_awaited(looked: LintContext) -> LintProblems:
-    for at, line, _ in looked.node_ips_changes():
-        rest = looked.steps[at + 1 :]
+def check_central_rollout_awaited(context: LintContext) -> LintProblems:
+    for at, line, _ in context.node_ips_changes():
+        rest = context.steps[at + 1 :]
         awaited = any(isinstance(s, steps.RolloutStatus) and s.workload == CENTRAL for s in rest)
         if not awaited and not any(isinstance(s, steps.RollNextPod) for s in rest):
             yield line, "setting NODE_IPS starts a rollout, and the runbook does not wait for it"
@@ -223,17 +223,17 @@ def _file_removals(context: LintContext) -> list[tuple[int, int, str]]:
     ]
 
 
-def check_file_removal_timing(looked: LintContext) -> LintProblems:
-    for at, line, name in _file_removals(looked):
-        node = looked.view.node(name)
-        if node is None or node.name != looked.book.node.name or not lookup.is_member(looked.view, node):
+def check_file_removal_timing(context: LintContext) -> LintProblems:
+    for at, line, name in _file_removals(context):
+        node = context.view.node(name)
+        if node is None or node.name != context.book.node.name or not lookup.is_member(context.view, node):
             continue
         kicked = {
             database
-            for position, _, database, host in _find_kick_steps(looked)
+            for position, _, database, host in _find_kick_steps(context)
             if position < at and host == node.address
         }
-        step = looked.steps[at]
+        step = context.steps[at]
         affected = [
             db for db in DATABASES if not isinstance(step, steps.RemoveFile) or step.file in (db.file, db.header)
         ]
@@ -243,64 +243,67 @@ def check_file_removal_timing(looked: LintContext) -> LintProblems:
                 line,
                 f"the database files on {name} are removed while it is still a member of {' and '.join(missing)}",
             )
-        elif looked.book.verb == REPAIR:
+        elif context.book.verb == REPAIR:
             continue  # In a repair, the pod keeps running. Its server has left the cluster and is restarted.
-        elif looked.book.newcomer and looked.before(at, steps.RolloutStatus, steps.DeletePod):
+        elif context.book.newcomer and context.before(at, steps.RolloutStatus, steps.DeletePod):
             continue  # A replacement needs no scale-down, because the rollout has stopped the old member's pod.
-        elif not any(position < at for position, _, _ in _find_scale_steps(looked)):
+        elif not any(position < at for position, _, _ in _find_scale_steps(context)):
             yield line, f"the database files on {name} are removed while its pod may still be running"
 
 
-def check_file_removal_node(looked: LintContext) -> LintProblems:
-    for _, line, name in _file_removals(looked):
-        if name not in (looked.book.node.name, looked.book.newcomer and looked.book.newcomer.name):
+def check_file_removal_node(context: LintContext) -> LintProblems:
+    for _, line, name in _file_removals(context):
+        if name not in (context.book.node.name, context.book.newcomer and context.book.newcomer.name):
             yield (
                 line,
-                f"the database files on {name} are removed, but the procedure's target node is {looked.book.node.name}",
+                (
+                    f"the database files on {name} are removed, "
+                    f"but the procedure's target node is {context.book.node.name}"
+                ),
             )
 
 
-def check_files_removed(looked: LintContext) -> LintProblems:
-    if any(command.why == UNKNOWN_HOST for command in looked.book.untried):
+def check_files_removed(context: LintContext) -> LintProblems:
+    if any(command.why == UNKNOWN_HOST for command in context.book.untried):
         return
-    if looked.book.exported is None and not any(
-        looked.find_steps(steps.RemoveDirectory, steps.CheckDirectory, steps.ClearFiles, steps.RemoveFile)
+    if context.book.exported is None and not any(
+        context.find_steps(steps.RemoveDirectory, steps.CheckDirectory, steps.ClearFiles, steps.RemoveFile)
     ):
-        yield looked.last_line, f"the database files on {looked.book.node.name} are never removed"
+        yield context.last_line, f"the database files on {context.book.node.name} are never removed"
         return
-    labels = [at for at, _, _ in looked.find_steps(steps.Label)]
-    for at, line, name in _file_removals(looked):
-        if not looked.removes_node and labels and at > labels[0]:
+    labels = [at for at, _, _ in context.find_steps(steps.Label)]
+    for at, line, name in _file_removals(context):
+        if not context.removes_node and labels and at > labels[0]:
             yield line, f"the database files on {name} are removed only after it is labeled"
 
 
-def check_clients_updated(looked: LintContext) -> LintProblems:
+def check_clients_updated(context: LintContext) -> LintProblems:
     updates: dict[str, tuple[int, tuple[str, ...]]] = {}
-    for _, line, step in looked.find_steps(steps.SetEnv):
+    for _, line, step in context.find_steps(steps.SetEnv):
         if step.variable == "OVN_DB_IPS":
             updates[step.workload] = line, step.addresses
-    final = [step.addresses for _, _, step in looked.node_ips_changes()]
-    for workload in lookup.find_clients(looked.view):
-        line, addresses = updates.get(workload.name, (looked.last_line, split_list(workload.env["OVN_DB_IPS"])))
+    final = [step.addresses for _, _, step in context.node_ips_changes()]
+    for workload in lookup.find_clients(context.view):
+        line, addresses = updates.get(workload.name, (context.last_line, split_list(workload.env["OVN_DB_IPS"])))
         if workload.name not in updates:
             yield line, tag(f"OVN_DB_IPS of {workload.ref} is never updated", RunbookProblem.OMISSION)
         elif final and set(addresses) != set(final[-1]):
             yield line, tag(f"OVN_DB_IPS of {workload.ref} does not match the final NODE_IPS", RunbookProblem.OMISSION)
 
 
-def check_health_before_add(looked: LintContext) -> LintProblems:
-    if looked.removes_node:
+def check_health_before_add(context: LintContext) -> LintProblems:
+    if context.removes_node:
         return
-    for at, line, _ in looked.find_steps(steps.Label):
-        checked = [step.database for step in looked.steps[:at] if isinstance(step, steps.CheckStatus)]
-        if not looked.before(at, steps.AwaitInOrder) and set(checked) != set(DATABASES):
+    for at, line, _ in context.find_steps(steps.Label):
+        checked = [step.database for step in context.steps[:at] if isinstance(step, steps.CheckStatus)]
+        if not context.before(at, steps.AwaitInOrder) and set(checked) != set(DATABASES):
             yield line, "the node is labeled without a check that nb and sb are healthy"
 
 
-def check_status_before_kick(looked: LintContext) -> LintProblems:
+def check_status_before_kick(context: LintContext) -> LintProblems:
     """Check that a database's status, which shows the server ID, is displayed before a kick from that database."""
     seen: set[Database] = set()
-    for written in looked.book.steps:
+    for written in context.book.steps:
         if isinstance(written.step, steps.ShowStatus | steps.CheckStatus | steps.ConfirmKicked | steps.ConfirmJoined):
             seen.add(written.step.database)
         elif isinstance(written.step, steps.AwaitInOrder):
@@ -312,62 +315,62 @@ def check_status_before_kick(looked: LintContext) -> LintProblems:
             )
 
 
-def check_label_before_scale(looked: LintContext) -> LintProblems:
-    if looked.removes_node or looked.book.exported is not None:
+def check_label_before_scale(context: LintContext) -> LintProblems:
+    if context.removes_node or context.book.exported is not None:
         return
-    for at, line, _ in _find_scale_steps(looked):
-        if not looked.before(at, steps.Label) and any(looked.find_steps(steps.Label)):
-            yield line, f"ovn-central is scaled before {looked.book.node.name} is labeled"
+    for at, line, _ in _find_scale_steps(context):
+        if not context.before(at, steps.Label) and any(context.find_steps(steps.Label)):
+            yield line, f"ovn-central is scaled before {context.book.node.name} is labeled"
 
 
-def check_client_rollouts_awaited(looked: LintContext) -> LintProblems:
-    if looked.book.exported is not None:
+def check_client_rollouts_awaited(context: LintContext) -> LintProblems:
+    if context.book.exported is not None:
         return
-    for at, line, step in looked.find_steps(steps.SetEnv):
+    for at, line, step in context.find_steps(steps.SetEnv):
         if step.workload == CENTRAL or step.kind != "Deployment":
             continue
-        rest = looked.steps[at + 1 :]
+        rest = context.steps[at + 1 :]
         if not any(
             isinstance(s, steps.RolloutStatus | steps.AwaitClients) and s.workload == step.workload for s in rest
         ):
             yield line, f"the runbook does not wait for {step.workload} to roll out with the new addresses"
 
 
-def check_clients_restart_gradually(looked: LintContext) -> LintProblems:
-    for _, line, step in looked.find_steps(steps.DeletePods):
+def check_clients_restart_gradually(context: LintContext) -> LintProblems:
+    for _, line, step in context.find_steps(steps.DeletePods):
         if step.app != CENTRAL:
             yield line, f"all pods with the label app={step.app} are deleted at the same time"
 
 
-def check_no_fixed_sleep(looked: LintContext) -> LintProblems:
-    for _, line, step in looked.find_steps(steps.Sleep):
+def check_no_fixed_sleep(context: LintContext) -> LintProblems:
+    for _, line, step in context.find_steps(steps.Sleep):
         yield line, f"the runbook waits for a fixed {step.seconds:g} s instead of checking a condition"
 
 
-def check_backup_present(looked: LintContext) -> LintProblems:
-    if not any(looked.find_steps(steps.Backup)):
-        yield looked.book.line, "nb and sb are not backed up"
+def check_backup_present(context: LintContext) -> LintProblems:
+    if not any(context.find_steps(steps.Backup)):
+        yield context.book.line, "nb and sb are not backed up"
 
 
-def check_node_ips_order(looked: LintContext) -> LintProblems:
+def check_node_ips_order(context: LintContext) -> LintProblems:
     """Check that the remaining addresses keep their order in NODE_IPS."""
-    before = lookup.read_node_ips(looked.view)
-    for _, line, step in looked.node_ips_changes():
+    before = lookup.read_node_ips(context.view)
+    for _, line, step in context.node_ips_changes():
         kept = [address for address in step.addresses if address in before]
         if kept != [address for address in before if address in kept]:
             yield line, f"NODE_IPS is reordered from {','.join(before)} to {','.join(step.addresses)}"
 
 
-def check_script_encoding(looked: LintContext) -> LintProblems:
-    if looked.book.wrong_for_bash is not None:
-        yield looked.book.wrong_for_bash
+def check_script_encoding(context: LintContext) -> LintProblems:
+    if context.book.wrong_for_bash is not None:
+        yield context.book.wrong_for_bash
 
 
-def check_kick_before_node_deletion(looked: LintContext) -> LintProblems:
-    for at, line, step in looked.find_steps(steps.DeleteNode):
+def check_kick_before_node_deletion(context: LintContext) -> LintProblems:
+    for at, line, step in context.find_steps(steps.DeleteNode):
         kicked = {
             database
-            for position, _, database, host in _find_kick_steps(looked)
+            for position, _, database, host in _find_kick_steps(context)
             if position < at and host == step.address
         }
         missing = [str(database) for database in DATABASES if database not in kicked]
@@ -375,53 +378,53 @@ def check_kick_before_node_deletion(looked: LintContext) -> LintProblems:
             yield line, f"{step.node} is deleted from Kubernetes while it is still a member of {' and '.join(missing)}"
 
 
-def check_chart_upgrade_order(looked: LintContext) -> LintProblems:
-    charts = [line for _, line, _ in looked.find_steps(steps.UpgradeChart)]
-    lists = [at for at, line, _ in looked.node_ips_changes() if line not in charts]
-    for at, line, _ in looked.find_steps(steps.UpgradeChart):
+def check_chart_upgrade_order(context: LintContext) -> LintProblems:
+    charts = [line for _, line, _ in context.find_steps(steps.UpgradeChart)]
+    lists = [at for at, line, _ in context.node_ips_changes() if line not in charts]
+    for at, line, _ in context.find_steps(steps.UpgradeChart):
         if any(before < at for before in lists):
             yield line, "the chart is upgraded after NODE_IPS was set manually"
 
 
-def check_header_removed(looked: LintContext) -> LintProblems:
-    removed = {(step.node, step.file): line for _, line, step in looked.find_steps(steps.RemoveFile)}
+def check_header_removed(context: LintContext) -> LintProblems:
+    removed = {(step.node, step.file): line for _, line, step in context.find_steps(steps.RemoveFile)}
     for (node, file), line in removed.items():
         for database in DATABASES:
             if file == database.file and (node, database.header) not in removed:
                 yield line, f"{file} is removed, but its saved header {database.header} is kept"
 
 
-def check_label_not_reserved(looked: LintContext) -> LintProblems:
-    deleted = {step.node for _, _, step in looked.find_steps(steps.DeleteNode)}
-    for _, line, step in looked.find_steps(steps.Unlabel):
-        if looked.book.exported is None and is_reserved(step.key) and step.node not in deleted:
+def check_label_not_reserved(context: LintContext) -> LintProblems:
+    deleted = {step.node for _, _, step in context.find_steps(steps.DeleteNode)}
+    for _, line, step in context.find_steps(steps.Unlabel):
+        if context.book.exported is None and is_reserved(step.key) and step.node not in deleted:
             yield line, f"the label {step.key} is removed from {step.node}, but the platform manages this label"
 
 
-def check_members_restart_gradually(looked: LintContext) -> LintProblems:
-    for _, line, step in looked.find_steps(steps.DeletePods, steps.Scale):
+def check_members_restart_gradually(context: LintContext) -> LintProblems:
+    for _, line, step in context.find_steps(steps.DeletePods, steps.Scale):
         if isinstance(step, steps.DeletePods) and step.app == CENTRAL:
             yield line, "all ovn-central pods are deleted at the same time"
         elif isinstance(step, steps.Scale) and (step.workload, step.replicas) == (CENTRAL, 0):
             yield line, "ovn-central is scaled to 0"
 
 
-def check_old_files_removed(looked: LintContext) -> LintProblems:
+def check_old_files_removed(context: LintContext) -> LintProblems:
     """Find members that keep the old cluster's files when the database is rebuilt on another node.
 
     A file that is overwritten is not kept. The final replica count determines how many members restart.
     """
-    members = looked.view.labelled()
-    replicas = [step.replicas for _, _, step in looked.find_steps(steps.Scale) if step.workload == CENTRAL]
-    if any(command.why == UNKNOWN_HOST for command in looked.book.untried):
+    members = context.view.labelled()
+    replicas = [step.replicas for _, _, step in context.find_steps(steps.Scale) if step.workload == CENTRAL]
+    if any(command.why == UNKNOWN_HOST for command in context.book.untried):
         return
     for database in DATABASES:
-        cleared = {step.node: line for _, line, step in looked.find_steps(steps.RemoveDirectory)}
+        cleared = {step.node: line for _, line, step in context.find_steps(steps.RemoveDirectory)}
         cleared |= {
-            step.node: line for _, line, step in looked.find_steps(steps.RemoveFile) if step.file == database.file
+            step.node: line for _, line, step in context.find_steps(steps.RemoveFile) if step.file == database.file
         }
         replaced = {
-            command.node or looked.book.node.name for command in looked.book.untried if command.file == database.file
+            command.node or context.book.node.name for command in context.book.untried if command.file == database.file
         }
         uncleared = [node.name for node in members if node.name not in {*cleared, *replaced}]
         if cleared and uncleared and (replicas[-1] if replicas else len(members)) > len({*cleared, *replaced}):
@@ -437,8 +440,8 @@ def check_plugin_restore(context: LintContext) -> LintProblems:
             yield command.line, "kubectl ko nb restore rebuilds both databases from the nb file of the first node"
 
 
-def check_rejoin_confirmed(looked: LintContext) -> LintProblems:
-    restarts = [(at, line) for at, line, _ in looked.find_steps(steps.DeletePod, steps.RestartRollout)]
+def check_rejoin_confirmed(context: LintContext) -> LintProblems:
+    restarts = [(at, line) for at, line, _ in context.find_steps(steps.DeletePod, steps.RestartRollout)]
     status_steps = (steps.ShowStatus, steps.CheckStatus, steps.ConfirmKicked, steps.ConfirmJoined)
-    if restarts and not any(isinstance(step, status_steps) for step in looked.steps[restarts[-1][0] :]):
+    if restarts and not any(isinstance(step, status_steps) for step in context.steps[restarts[-1][0] :]):
         yield restarts[-1][1], "the runbook does not check that the restarted server has rejoined"

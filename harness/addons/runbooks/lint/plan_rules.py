@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from harness.addons.runbooks.lint.base import (
     ERROR,
-    MEMBERSHIP,
+    MEMBERSHIP_VERBS,
     NOTE,
     RECOVERY,
     REPAIR,
@@ -57,15 +57,15 @@ class PlanEdit(NamedTuple):
     """Whether it is the first step of the exported plan."""
 
 
-def find_plan_edits(looked: LintContext) -> Iterator[PlanEdit]:
+def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
     """Yield the edits made since the export. Yield nothing if the runbook is not an exported plan."""
-    plan, steps = looked.book.exported, looked.steps
+    plan, steps = context.book.exported, context.steps
     order = plan.exported_steps if plan is not None else None
     if plan is not None and order is None:
         # Exports from earlier releases do not store their original steps, so regenerate the plan. Skip the comparison
         # if the export used the older order, which kept one pod for last.
         with suppress(BadInput):
-            order = build_plan(PlanRequest.from_plan(plan), looked.view, lambda name: None).steps
+            order = build_plan(PlanRequest.from_plan(plan), context.view, lambda name: None).steps
         if [any(isinstance(step, KeepPodForLast) for step in sequence) for sequence in (steps, order or ())] == [
             True,
             False,
@@ -73,7 +73,7 @@ def find_plan_edits(looked: LintContext) -> Iterator[PlanEdit]:
             return
     if not order or order == steps:
         return
-    lines = [written.line for written in looked.book.steps] + [looked.last_line]
+    lines = [written.line for written in context.book.steps] + [context.last_line]
     blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
     # Steps that kept their relative order.
     kept = {block.b + offset: block.a + offset for block in blocks for offset in range(block.size)}
@@ -113,7 +113,7 @@ def find_plan_edits(looked: LintContext) -> Iterator[PlanEdit]:
 
 def _rule_for_edit(edit: PlanEdit, context: LintContext) -> str:
     step = edit.step
-    if context.book.verb not in MEMBERSHIP:
+    if context.book.verb not in MEMBERSHIP_VERBS:
         return _FALLBACK_RULE
     if isinstance(step, AwaitInOrder) and edit.is_first:
         return "UNSEEN"
@@ -134,7 +134,7 @@ def _rule_for_edit(edit: PlanEdit, context: LintContext) -> str:
 
 
 def _build_plan_rule(
-    name: str, *, hazards: tuple[int, ...] = (), level: str = ERROR, verbs: tuple[str, ...] = MEMBERSHIP
+    name: str, *, hazards: tuple[int, ...] = (), level: str = ERROR, verbs: tuple[str, ...] = MEMBERSHIP_VERBS
 ) -> Rule:
     def check(context: LintContext) -> LintProblems:
         return ((edit.line, edit.seen) for edit in find_plan_edits(context) if _rule_for_edit(edit, context) == name)
@@ -157,5 +157,5 @@ PLAN_RULES: tuple[Rule, ...] = (
     _build_plan_rule("FILES-OTHER", hazards=(3, 4, 5, 6)),
     _build_plan_rule("CLIENTS-UNAWAITED", hazards=(28,)),
     _build_plan_rule("WRITERS-LATE", hazards=(28,)),
-    _build_plan_rule(_FALLBACK_RULE, level=WARNING, verbs=(*MEMBERSHIP, REPAIR, RECOVERY)),
+    _build_plan_rule(_FALLBACK_RULE, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY)),
 )

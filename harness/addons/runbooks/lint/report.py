@@ -20,14 +20,14 @@ from harness.util.quoting import clean
 
 
 def format_lint_report(
-    books: Sequence[Runbook], found: Sequence[LintFinding], releases: Sequence[str] = ()
+    runbooks: Sequence[Runbook], findings: Sequence[LintFinding], releases: Sequence[str] = ()
 ) -> list[str]:
     """Return the text report: a summary per procedure, each finding with its reason and fix, and the totals.
 
     A report without errors also names the Kube-OVN ``releases`` that were checked.
     """
     report = []
-    for procedure in books:
+    for procedure in runbooks:
         action = f"{procedure.verb} {procedure.node.name}" + (
             f" with {procedure.newcomer.name}" if procedure.newcomer else ""
         )
@@ -38,20 +38,20 @@ def format_lint_report(
         summary = "no changes on a healthy cluster" if procedure.verb == "run" and not procedure.changes else summary
         method = f"; {clean(format_execution_method(procedure.way))}" if procedure.exported is None else ""
         report.append(f"{procedure.name}:{procedure.line}: {summary}{method}")
-    for finding in found:
+    for finding in findings:
         report.append(f"{finding.file}:{finding.line}: {finding.level}: {finding.rule}: {clean(finding.seen)}")
         report.append(f"    why: {finding.why} ({finding.fact})")
         report.append(f"    fix: {clean(finding.fix)}")
-    if releases and all(finding.level != ERROR for finding in found):
+    if releases and all(finding.level != ERROR for finding in findings):
         report.append(f"checked for Kube-OVN {clean(' and '.join(releases))}; use --kube-ovn to check another release")
     counts = ", ".join(
-        count_noun(sum(finding.level == level for finding in found), level) for level in (ERROR, WARNING, NOTE)
+        count_noun(sum(finding.level == level for finding in findings), level) for level in (ERROR, WARNING, NOTE)
     )
     return [*report, counts]
 
 
 def lint_report_data(
-    books: Sequence[Runbook], found: Sequence[LintFinding], releases: Sequence[str] = ()
+    runbooks: Sequence[Runbook], findings: Sequence[LintFinding], releases: Sequence[str] = ()
 ) -> dict[str, Any]:
     """Return the procedures, the findings and the Kube-OVN releases that were checked as JSON data."""
     return {
@@ -66,21 +66,21 @@ def lint_report_data(
                 "steps": len(procedure.steps),
             }
             | {"run": bool(procedure.changes), "way": procedure.way if procedure.exported is None else None}
-            for procedure in books
+            for procedure in runbooks
         ],
         "kubeOvnReleases": list(releases),
-        "findings": [asdict(finding) for finding in found],
+        "findings": [asdict(finding) for finding in findings],
     }
 
 
-def build_sarif(found: Sequence[LintFinding]) -> dict[str, Any]:
+def build_sarif(findings: Sequence[LintFinding]) -> dict[str, Any]:
     """Return the findings as SARIF 2.1.0, which code hosting sites display inline in a diff."""
     ids = [rule.id for rule in RULES] + list(LINE_RULES)
     rules = [
         {
             "id": rule.id,
-            "shortDescription": {"text": rule.why},
-            "help": {"text": f"{rule.fix} ({rule.fact})"},
+            "shortDescription": {"text": rule.consequence},
+            "help": {"text": f"{rule.fix} ({rule.reference})"},
             "defaultConfiguration": {"level": rule.level},
         }
         for rule in RULES
@@ -101,7 +101,7 @@ def build_sarif(found: Sequence[LintFinding]) -> dict[str, Any]:
                 }
             ],
         }
-        for finding in found
+        for finding in findings
     ]
     driver = {"name": "ovnswap", "version": __version__, "rules": rules}
     schema = "https://json.schemastore.org/sarif-2.1.0.json"

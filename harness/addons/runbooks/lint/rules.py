@@ -9,7 +9,7 @@ from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine
 from harness.addons.runbooks.lint import checks
 from harness.addons.runbooks.lint.base import (
     ERROR,
-    MEMBERSHIP,
+    MEMBERSHIP_VERBS,
     NOTE,
     RECOVERY,
     REPAIR,
@@ -28,9 +28,9 @@ from harness.procedures.steps import Scale, SetEnv, UpgradeChart
 RULES: tuple[Rule, ...] = (
     build_rule("ONE-DATABASE", checks.check_both_databases_kicked, hazards=(1,)),
     build_rule("NO-KICK", checks.check_kick_present, hazards=(2,)),
-    build_rule("WRONG-SERVER", checks.check_kicked_server, verbs=(*MEMBERSHIP, REPAIR), hazards=(16,)),
-    build_rule("KICK-HEALTH", checks.check_health_before_kick, verbs=(*MEMBERSHIP, REPAIR), hazards=(15,)),
-    build_rule("KICK-UNCONFIRMED", checks.check_kick_confirmed, verbs=(*MEMBERSHIP, REPAIR), hazards=(21,)),
+    build_rule("WRONG-SERVER", checks.check_kicked_server, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(16,)),
+    build_rule("KICK-HEALTH", checks.check_health_before_kick, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(15,)),
+    build_rule("KICK-UNCONFIRMED", checks.check_kick_confirmed, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(21,)),
     build_rule("SCALE-EARLY", checks.check_scale_down_timing, hazards=(14,)),
     build_rule("LABEL-KEPT", checks.check_label_removed, hazards=(12,)),
     build_rule("NO-SCALE", checks.check_scale_present, hazards=(13,)),
@@ -38,30 +38,36 @@ RULES: tuple[Rule, ...] = (
     build_rule("ENV-BEFORE-SCALE", checks.check_scale_before_node_ips, hazards=(9, 10)),
     build_rule("NEW-FIRST", checks.check_new_node_not_first, hazards=(8,)),
     build_rule("NODE-IPS", checks.check_final_node_ips, hazards=(26,)),
-    build_rule("STALL", checks.check_rollout_keeps_quorum, verbs=(*MEMBERSHIP, REPAIR)),
+    build_rule("STALL", checks.check_rollout_keeps_quorum, verbs=(*MEMBERSHIP_VERBS, REPAIR)),
     build_rule("NO-ROLLOUT-STATUS", checks.check_central_rollout_awaited, hazards=(37,)),
-    build_rule("FILES-EARLY", checks.check_file_removal_timing, verbs=(*MEMBERSHIP, REPAIR), hazards=(2, 6)),
-    build_rule("FILES-WRONG-NODE", checks.check_file_removal_node, verbs=(*MEMBERSHIP, REPAIR), hazards=(6,)),
+    build_rule("FILES-EARLY", checks.check_file_removal_timing, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(2, 6)),
+    build_rule("FILES-WRONG-NODE", checks.check_file_removal_node, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(6,)),
     build_rule("FILES-LEFT", checks.check_files_removed, hazards=(3,)),
     build_rule("CLIENTS-FORGOTTEN", checks.check_clients_updated, hazards=(28,)),
     build_rule("ADD-HEALTH", checks.check_health_before_add, hazards=(24,)),
     build_rule("CLIENTS-AT-ONCE", checks.check_clients_restart_gradually, level=WARNING, hazards=(29,)),
     build_rule(
-        "ID-UNSEEN", checks.check_status_before_kick, level=WARNING, verbs=(*MEMBERSHIP, REPAIR), hazards=(16, 17)
+        "ID-UNSEEN", checks.check_status_before_kick, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(16, 17)
     ),
     build_rule("LABEL-LATE", checks.check_label_before_scale, level=WARNING, hazards=(13,)),
     build_rule("ROLLOUT-UNAWAITED", checks.check_client_rollouts_awaited, level=WARNING, hazards=(28,)),
-    build_rule("SLEEP", checks.check_no_fixed_sleep, level=WARNING, verbs=(*MEMBERSHIP, REPAIR), hazards=(14, 37)),
-    build_rule("NO-BACKUP", checks.check_backup_present, level=NOTE, verbs=(*MEMBERSHIP, REPAIR)),
-    build_rule("SAVED-FOR-WINDOWS", checks.check_script_encoding, verbs=(*MEMBERSHIP, REPAIR, RECOVERY)),
+    build_rule(
+        "SLEEP", checks.check_no_fixed_sleep, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(14, 37)
+    ),
+    build_rule("NO-BACKUP", checks.check_backup_present, level=NOTE, verbs=(*MEMBERSHIP_VERBS, REPAIR)),
+    build_rule("SAVED-FOR-WINDOWS", checks.check_script_encoding, verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY)),
     build_rule("LABEL-RETURNS", checks.check_label_not_reserved),
-    build_rule("MEMBERS-AT-ONCE", checks.check_members_restart_gradually, verbs=(*MEMBERSHIP, REPAIR)),
+    build_rule("MEMBERS-AT-ONCE", checks.check_members_restart_gradually, verbs=(*MEMBERSHIP_VERBS, REPAIR)),
     build_rule("OLD-FILES", checks.check_old_files_removed, verbs=(RECOVERY,)),
     build_rule("PLUGIN-RESTORE", checks.check_plugin_restore, level=WARNING, verbs=(RECOVERY,)),
     build_rule("NODE-GONE", checks.check_kick_before_node_deletion, hazards=(31,)),
     build_rule("CHART-LATER", checks.check_chart_upgrade_order, level=WARNING, hazards=(30,)),
     build_rule(
-        "HEADER-LEFT", checks.check_header_removed, level=WARNING, verbs=(*MEMBERSHIP, REPAIR, RECOVERY), hazards=(5,)
+        "HEADER-LEFT",
+        checks.check_header_removed,
+        level=WARNING,
+        verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY),
+        hazards=(5,),
     ),
     build_rule("RETURN-UNSEEN", checks.check_rejoin_confirmed, level=WARNING, verbs=(REPAIR,), hazards=(25,)),
     build_rule("FIRST-MOVED", checks.check_node_ips_order, hazards=(7, 8)),
@@ -102,29 +108,29 @@ ROOT_CAUSE_RULES = (
 """Rules for mistakes that cause damage without any fault. A later failure of a run is attributed to their line."""
 
 
-def lint(book: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
+def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
     """Return the findings for one procedure, sorted by line. A line that is not understood is also an error."""
-    context = LintContext(replace(book, steps=tuple(_expand_chart_upgrades(book, view))), view)
+    context = LintContext(replace(runbook, steps=tuple(_expand_chart_upgrades(runbook, view))), view)
     findings = [
         *unrecognized_line_findings(
-            book.name, book.unclear, suggest_sandbox(book.name) if book.exported is None else ""
+            runbook.name, runbook.unclear, suggest_sandbox(runbook.name) if runbook.exported is None else ""
         )
     ]
-    for command in book.untried:
+    for command in runbook.untried:
         fix = (
             "test this command on a disposable cluster. To check the commands after it, copy them to a separate "
             "file and run ovnswap gate on that file"
         )
         if command.why == UNKNOWN_HOST:
             fix = f"name the node in the text directly above the command, or write: ssh NODE {command.text[:80]}"
-        findings.append(build_line_finding(NOT_TRIED, book.name, command.line, command.text[:160], fix, command.why))
-    has_unknown_lines = book.exported is None and any(not unclear_line.fails for unclear_line in book.unclear)
+        findings.append(build_line_finding(NOT_TRIED, runbook.name, command.line, command.text[:160], fix, command.why))
+    has_unknown_lines = runbook.exported is None and any(not unclear_line.fails for unclear_line in runbook.unclear)
     for lint_rule in RULES:
-        if book.verb not in lint_rule.verbs or (context.has_unknown_writes and lint_rule.id in OMISSION_RULES):
+        if runbook.verb not in lint_rule.verbs or (context.has_unknown_writes and lint_rule.id in OMISSION_RULES):
             continue
         if has_unknown_lines and lint_rule.id not in UNCONDITIONAL_RULES:
             continue
-        findings += [lint_rule.finding(book.name, line, problem) for line, problem in lint_rule.check(context)]
+        findings += [lint_rule.finding(runbook.name, line, problem) for line, problem in lint_rule.check(context)]
     # Deduplicate, because a loop repeats its lines.
     return tuple(sorted(dict.fromkeys(findings), key=lambda finding: finding.line))
 
@@ -158,8 +164,8 @@ def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[Ru
                     yield replace(written, step=SetEnv(workload.kind, workload.name, variable, written.step.addresses))
 
 
-def build_line_finding(name: str, file: str, line: int, seen: str, fix: str, why: str = "") -> LintFinding:
-    """Build a finding for one of the :data:`LINE_RULES` rules. ``why`` defaults to the rule's title."""
+def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, reason: str = "") -> LintFinding:
+    """Build a finding for one of the :data:`LINE_RULES` rules. ``reason`` defaults to the rule's title."""
     return LintFinding(
-        name, LINE_RULES[name][0], file, line or 1, seen, why or LINE_RULES[name][1], "docs/how-to/gate.md", fix
+        name, LINE_RULES[name][0], file, line or 1, problem, reason or LINE_RULES[name][1], "docs/how-to/gate.md", fix
     )

@@ -14,22 +14,22 @@ from harness.procedures.diagnosis.servers import configured_servers
 EXEC_FAILED = "exec-failed"
 
 
-def unknown_state(view: ClusterView, gone: Collection[str] = ()) -> Check | None:
+def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check | None:
     """Return a finding if exec failed and no leader of that database was queried. Otherwise return None.
 
-    The servers that were not queried may then have quorum, so no other diagnosis and no plan is valid. ``gone`` are the
-    names or addresses of nodes that the operator has declared permanently lost.
+    The servers that were not queried may then have quorum, so no other diagnosis and no plan is valid. ``lost_nodes``
+    are the names or addresses of nodes that the operator has declared permanently lost.
     """
-    failed = _failed_queries(view, gone)
+    failed = _failed_queries(view, lost_nodes)
     if all(
         view.leader(report.database) is not None and not view.leader_is_derived(report.database) for report in failed
     ):
         return None
-    return replace(_finding(view, failed), forbids_all=True)
+    return replace(_exec_failure_finding(view, failed), forbids_all=True)
 
 
 @condition(EXEC_FAILED, explains=("ALIVE", "PODS"))
-def exec_failed(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_exec_failure(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node where exec failed although the leader still receives messages from its servers.
 
     If the leader receives no messages either, the member is down, and other conditions report it. :func:`unknown_state`
@@ -38,10 +38,10 @@ def exec_failed(view: ClusterView, files: Files) -> Iterator[Check]:
     failed = [report for report in _failed_queries(view) if is_heard_by_leader(view, report)]
     for node in view.nodes if failed else ():
         if here := [report for report in failed if report.node == node.name]:
-            yield replace(_finding(view, here), hosts=(node.address,))
+            yield replace(_exec_failure_finding(view, here), hosts=(node.address,))
 
 
-def _failed_queries(view: ClusterView, gone: Collection[str] = ()) -> list[Report]:
+def _failed_queries(view: ClusterView, lost_nodes: Collection[str] = ()) -> list[Report]:
     """Return the failed queries on Ready nodes. On other nodes, exec is expected to fail."""
     return [
         report
@@ -49,8 +49,8 @@ def _failed_queries(view: ClusterView, gone: Collection[str] = ()) -> list[Repor
         if report.query_failed
         and (node := view.node(report.node)) is not None
         and node.ready
-        and node.name not in gone
-        and node.address not in gone
+        and node.name not in lost_nodes
+        and node.address not in lost_nodes
     ]
 
 
@@ -59,13 +59,13 @@ def is_heard_by_leader(view: ClusterView, report: Report) -> bool:
     if (leader := view.leader(report.database)) is None:
         return False
     return any(
-        server.connected if server.heard_ms is None else server.heard_ms < leader[1].election_timer
+        server.connected if server.last_contact_ms is None else server.last_contact_ms < leader[1].election_timer
         for server in configured_servers(view, report.database)
         if server.name == report.node
     )
 
 
-def _finding(view: ClusterView, failed: Sequence[Report]) -> Check:
+def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
     nodes = ", ".join(dict.fromkeys(report.node for report in failed))
     databases = " and ".join(dict.fromkeys(report.database.value for report in failed))
     return Check(

@@ -18,7 +18,7 @@ from harness.util.quoting import word
 
 
 @condition("unsupported-mode", explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"))
-def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report an ovn-central workload that is installed in a mode that no procedure supports."""
     central = view.workload(CENTRAL)
     if central is not None and central.unsupported:
@@ -27,7 +27,7 @@ def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("standalone-database", explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
-def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database for which every responding server says that it is not clustered."""
     if (central := view.workload(CENTRAL)) is not None and central.strategy == "Recreate":
         return  # This is a single-replica installation without Raft (OVN_CENTRAL_MODE=single in the chart's values).
@@ -47,7 +47,7 @@ def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
                 f"{database} is not clustered, and its only server, on {names}, is Ready",
                 "this is normal in single-replica mode (OVN_CENTRAL_MODE=single); otherwise a recovery is incomplete",
                 "add the Deployment to the input, so that ovnswap can determine the mode",
-                (f"kubectl get deployment {CENTRAL} {kubectl.namespaced(view)} -o yaml",),
+                (f"kubectl get deployment {CENTRAL} {kubectl.kubectl_with_namespace(view)} -o yaml",),
                 databases=(database.value,),
                 forbids_all=True,
             )
@@ -88,7 +88,7 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
         "set NODE_IPS, so that the start script converts the database to a cluster"
         + others * (len(addresses) > 1)
         + values * bool(by),
-        (f"kubectl set env deployment/{CENTRAL} {kubectl.namespaced(view)} {value}",),
+        (f"kubectl set env deployment/{CENTRAL} {kubectl.kubectl_with_namespace(view)} {value}",),
         tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
         databases=(database.value,),
         forbids_all=True,
@@ -149,7 +149,7 @@ def is_affected(release: tuple[int, int, int], fault: OvsBug, kube_ovn: str = ""
 
 
 @condition("ovs-release", forbids=False)
-def ovs_release(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_known_ovs_bugs(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about known bugs in the OVS release. This requires the patch version, such as 3.1.0 instead of 3.1."""
     match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(?:\D.*)?", view.versions.ovs)
     if match is None:

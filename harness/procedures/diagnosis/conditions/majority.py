@@ -17,7 +17,7 @@ from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import describe_outage, find_outage_cause
-from harness.procedures.diagnosis.conditions.plan_blockers import refusals
+from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
     configured_servers,
@@ -27,7 +27,7 @@ from harness.procedures.diagnosis.servers import (
     pods_are_listed,
     quorum_size,
 )
-from harness.procedures.diagnosis.stray_servers import joiners
+from harness.procedures.diagnosis.stray_servers import find_joining_servers
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 
@@ -48,7 +48,7 @@ class LeaderlessReason(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Leaderless:
+class LeaderlessDiagnosis:
     """The diagnosis of a database without a known leader.
 
     Depending on the reason, ``servers`` contains the servers to query or the missing servers.
@@ -60,7 +60,7 @@ class Leaderless:
     """The server that a follower reports as its leader."""
 
 
-def diagnose_leaderless(view: ClusterView, database: Database) -> Leaderless | None:
+def diagnose_leaderless(view: ClusterView, database: Database) -> LeaderlessDiagnosis | None:
     """Diagnose why ``database`` has no known leader. Return None if the leader was queried or no server responds.
 
     If all queried servers are still joining, the other servers may know a leader.
@@ -71,26 +71,28 @@ def diagnose_leaderless(view: ClusterView, database: Database) -> Leaderless | N
         if not view.leader_is_derived(database):
             return None
         leader = next(server for server in servers if server.entry.is_self)
-        return Leaderless(LeaderlessReason.NOT_ASKED, (leader,), leader)
+        return LeaderlessDiagnosis(LeaderlessReason.NOT_ASKED, (leader,), leader)
     if not servers:
         joining = {node for node, _ in view.statuses(database)}
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
         others = not pods or any(view.report(database, str(pod.node)) is None for pod in pods)
-        return Leaderless(LeaderlessReason.NOT_ASKED, ()) if joining and others else None
+        return LeaderlessDiagnosis(LeaderlessReason.NOT_ASKED, ()) if joining and others else None
     up = sum(server.is_participating for server in servers)
     if up >= quorum_size(servers):
-        return Leaderless(LeaderlessReason.ELECTION, ())
+        return LeaderlessDiagnosis(LeaderlessReason.ELECTION, ())
     missing = tuple(server for server in servers if not server.is_participating)
     possibly_up = tuple(server for server in missing if not server.is_down(view) or _may_run(view, server))
     if up + len(possibly_up) >= quorum_size(servers):
         existing = (server for server in possibly_up if server.node is not None or not view.knows(Fact.NODES))
         to_query = tuple(server for server in existing if server.report is None)
         return (
-            Leaderless(LeaderlessReason.NOT_ASKED, to_query) if to_query else Leaderless(LeaderlessReason.ELECTION, ())
+            LeaderlessDiagnosis(LeaderlessReason.NOT_ASKED, to_query)
+            if to_query
+            else LeaderlessDiagnosis(LeaderlessReason.ELECTION, ())
         )
     lost = sum(server.is_lost(view) for server in missing)
     disconnected = tuple(server for server in missing if not server.connected)
-    return Leaderless(
+    return LeaderlessDiagnosis(
         LeaderlessReason.LOST if len(servers) - lost < quorum_size(servers) else LeaderlessReason.AWAY, disconnected
     )
 
@@ -107,7 +109,7 @@ def _may_run(view: ClusterView, server: ConfiguredServer) -> bool:
 
 
 @condition("majority-lost", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
-def majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_permanent_quorum_loss(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report permanent quorum loss. One finding covers all affected databases, because they are recovered together."""
     lost = [
         db
@@ -141,7 +143,7 @@ def majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("majority-away", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
-def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database that has temporarily lost quorum."""
     for database in DATABASES:
         leaderless = diagnose_leaderless(view, database)
@@ -159,14 +161,14 @@ def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
                 "writes and membership changes are blocked until enough members return",
                 # A restart helps, because ovsdb/raft.c keeps the leaving state only in memory.
                 f"restart the pod on {leaving[0]}, because its server is stuck leaving the cluster" if leaving else "",
-                tuple(kubectl.restart(view, name) for name in leaving[:1]),
+                tuple(kubectl.restart_command(view, name) for name in leaving[:1]),
                 evidence=tuple(f"{database}: {describe_last_contact(server)}" for server in missing),
                 databases=(database.value,),
             )
 
 
 @condition("no-answer", explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True)
-def no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, the databases for which no server responds."""
     unresponsive = [database for database in DATABASES if _has_no_response(view, database)]
     if not unresponsive:
@@ -215,7 +217,7 @@ def _has_no_response(view: ClusterView, database: Database) -> bool:
 
 
 @condition("leader-not-asked", explains=("LEADER", "ALIVE"))
-def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader was not queried, and is known only by name or not at all."""
     for database in DATABASES:
         leaderless = diagnose_leaderless(view, database)
@@ -232,7 +234,11 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
             else query_all_statuses(database, view.namespace)
         )
         if leader is not None:
-            heard = "" if leader.heard_ms is None else f" (last message {format_duration(leader.heard_ms)} ago)"
+            heard = (
+                ""
+                if leader.last_contact_ms is None
+                else f" (last message {format_duration(leader.last_contact_ms)} ago)"
+            )
             seen = f"the status of the {database} leader on {leader.name}{heard} is missing"
             evidence = f"{database} status of {name}: Leader: {leader.entry.nickname}{heard}"
         else:
@@ -250,7 +256,7 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("leader-alone", explains=("LEADER", "ALIVE"))
-def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_isolated_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader has lost contact with a majority of the members.
 
     A member counts as out of contact only if it does not respond or does not hear from the leader either.
@@ -279,7 +285,7 @@ def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
 def _has_missed_heartbeats(server: ConfiguredServer, leader: MemberStatus) -> bool:
     """Return whether ``server`` and its leader miss heartbeats, which are sent three times per election timer."""
     late = leader.election_timer / 2
-    if server.heard_ms is not None and server.heard_ms < late:
+    if server.last_contact_ms is not None and server.last_contact_ms < late:
         return False
     own = server.status.servers if server.status is not None else ()
     heard = next((entry.last_msg_ms for entry in own if entry.nickname == leader.nickname), None)
@@ -287,10 +293,10 @@ def _has_missed_heartbeats(server: ConfiguredServer, leader: MemberStatus) -> bo
 
 
 @condition("two-leaders")
-def two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that is a second leader in the same term."""
     for database in DATABASES:
-        for node, status in health.rivals(view, database):
+        for node, status in health.rival_leaders(view, database):
             yield Observation(
                 f"{node} is a second leader of {database} in term {status.term}, "
                 "and its log is not ahead of the other leader's",
@@ -306,9 +312,9 @@ def two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("LEADER", general=True)
-def no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader is missing or not ready for a change, unless another condition explains it."""
-    for check in refusals(plan_checks.check_raft_health(view), "LEADER"):
+    for check in refusals_with_id(plan_checks.check_raft_health(view), "LEADER"):
         database = Database(check.databases[0])
         if not _is_explained(view, database):
             # Joining servers cannot elect a leader.
@@ -337,15 +343,17 @@ def _is_explained(view: ClusterView, database: Database) -> bool:
         return is_missing_from_input(view, database) or (
             leaderless is not None and leaderless.reason is not LeaderlessReason.ELECTION
         )
-    if health.rivals(view, database):
+    if health.rival_leaders(view, database):
         return True
     return (
-        pair[1].own_term_committed and not pair[1].removing and any(joiner.phase for joiner in joiners(view, database))
+        pair[1].own_term_committed
+        and not pair[1].removing
+        and any(joiner.phase for joiner in find_joining_servers(view, database))
     )
 
 
 @condition("no-connection")
-def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_missing_connection(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each pair of followers without a connection. If there is no leader, other conditions are more specific."""
     for database in DATABASES:
         if view.leader(database) is not None:
@@ -368,7 +376,7 @@ def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("no-northd", forbids=False)
-def no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if no Ready pod lists both leaders in its NODE_IPS, which are the addresses that its ovn-northd uses.
 
     The check needs the NODE_IPS of every Ready pod, so it is skipped for a table of pods. A table shows neither

@@ -20,7 +20,7 @@ from harness.util.quoting import word
 
 
 @condition("address-changed", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
-def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_changed_address(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose IP address seems to have changed.
 
     Such a node runs ovn-central without being a member, while some member's address belongs to no node.
@@ -40,7 +40,7 @@ def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
-def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_deleted_node_object(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each unresponsive member whose Node object seems to be deleted, because no node has its address.
 
     The member is not reported if a change of a node's address may explain this.
@@ -58,7 +58,7 @@ def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("dead-and-drained", explains=("ALIVE", "PODS"))
-def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_dead_drained_node(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member whose node is down and whose replacement pod cannot be scheduled."""
     waiting = [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.node is None]
     down: dict[str, list[ConfiguredServer]] = {}
@@ -82,7 +82,7 @@ def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("closed-node")
-def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unschedulable_node(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member whose node would not accept a new ovn-central pod, regardless of the ovn-central label."""
     members = health.all_member_hosts(view)
     for node in view.nodes:
@@ -94,7 +94,7 @@ def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("label", explains=("DRIFT",))
-def label(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_label_mismatch(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each labeled node that is not a member, and each member that lacks the label."""
     if not view.knows(Fact.LABELLED):
         return
@@ -122,7 +122,7 @@ def _format_labels(node: Node) -> tuple[str, ...]:
 
 
 @condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
-def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_member_not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each non-member whose pod cannot start because NODE_IPS lacks its address.
 
     Other conditions cover members.
@@ -156,7 +156,7 @@ def _responsive_member_nodes(view: ClusterView) -> Iterator[Node]:
 
 
 @condition("node-silent", explains=("PODS",))
-def node_silent(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unresponsive_node(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _responsive_member_nodes(view):
         if not node.ready:
             yield Observation(
@@ -170,7 +170,7 @@ def node_silent(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("no-pod", explains=("PODS", "label", "DRIFT"))
-def no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_missing_pod(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _responsive_member_nodes(view) if pods_are_listed(view) else ():
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.node == node.name]
         if not any(pod.active or pod.terminating for pod in pods):
@@ -183,7 +183,7 @@ def no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
                 "then check the status again",
                 (
                     f"kubectl describe node {word(node.name)}",
-                    f"kubectl get pod {kubectl.namespaced(view)} -l app={CENTRAL} -o wide",
+                    f"kubectl get pod {kubectl.kubectl_with_namespace(view)} -l app={CENTRAL} -o wide",
                 ),
                 tuple(f"pod {pod.name} on {node.name}: {pod.reason or pod.phase}" for pod in pods) or ("the pod list",),
                 (node.address,),

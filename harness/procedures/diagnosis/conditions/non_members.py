@@ -31,9 +31,9 @@ from harness.procedures.diagnosis.servers import configured_servers, pods_are_li
 from harness.procedures.diagnosis.stray_servers import (
     connectivity_advice,
     describe_join_delay,
+    find_joining_servers,
     is_partitioned,
     is_stuck,
-    joiners,
 )
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
@@ -45,7 +45,7 @@ _SECOND_CLUSTER_SYMPTOMS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIF
 
 
 @condition("LAST-COPY", explains=("second-cluster", "kicked-server", *_SECOND_CLUSTER_SYMPTOMS))
-def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node that may have rows which are missing from the leader's cluster."""
     copies = all_copies(view, files)
     by_node: dict[str, list[DatabaseCopy]] = {}
@@ -142,7 +142,7 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
 
 
 @condition("second-cluster", explains=_SECOND_CLUSTER_SYMPTOMS)
-def second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose servers belong to another cluster. Joining servers have a separate condition."""
     by_node: dict[str, list[tuple[Database, MemberStatus]]] = {}
     copies = all_copies(view, files)
@@ -219,7 +219,7 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database) -> C
 
 
 @condition("kicked-server", explains=("HALFWAY", "PODS", "DRIFT", "label"))
-def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose servers were kicked or failed to join.
 
     Nothing is reported if the responding cluster may be a new, empty one. These nodes may then hold the real data.
@@ -241,7 +241,7 @@ def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("one-database-only", explains=("DRIFT",))
-def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_member_of_one_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each host that is a member of only one of nb and sb.
 
     A database is skipped if its responding servers may form a newly bootstrapped cluster.
@@ -252,7 +252,9 @@ def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
     suspect = outsiders.suspect_databases(view, files)
     for has, lacks in (DATABASES, DATABASES[::-1]):
         for host in sorted(set(members[has]) - set(members[lacks])) if lacks not in suspect else ():
-            joiner = next((candidate for candidate in joiners(view, lacks) if candidate.host == host), None)
+            joiner = next(
+                (candidate for candidate in find_joining_servers(view, lacks) if candidate.host == host), None
+            )
             state = f"; it is joining {lacks}: {describe_join_delay(view, lacks, joiner)}" if joiner is not None else ""
             todo, commands = "", tuple[str, ...]()
             if joiner is not None and view.node_at(host) is not None and is_partitioned(joiner):
@@ -278,11 +280,11 @@ def _server_list_evidence(view: ClusterView, database: Database, description: st
 
 
 @condition("pending-addition", explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
-def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that is joining a database."""
     members = health.all_member_hosts(view)
     for database in DATABASES:
-        for joiner in joiners(view, database):
+        for joiner in find_joining_servers(view, database):
             if joiner.host in members and not joiner.phase:
                 continue  # The one-database-only condition reports a member of only the other database.
             waits = describe_join_delay(view, database, joiner)
@@ -297,7 +299,7 @@ def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                 )
                 commands = (
                     kubectl.query_status(view, database, joiner.node),
-                    kubectl.server_log(view, database, joiner.node),
+                    kubectl.server_log_command(view, database, joiner.node),
                 )
             evidence = []
             if joiner.phase and (pair := view.leader(database)) is not None:
@@ -316,7 +318,7 @@ def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("starts-anew", explains=("ALIVE", "PODS"))
-def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_start_without_files(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that has just started empty and leads only itself, while another server leads the cluster."""
     for report in view.reports:
         pair = view.leader(report.database)
@@ -337,7 +339,7 @@ def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("dropped-database", explains=("ALIVE", "PODS"))
-def dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member whose server says that it has no cluster, while the database has a leader."""
     for database in DATABASES:
         for server in configured_servers(view, database) if view.leader(database) is not None else ():

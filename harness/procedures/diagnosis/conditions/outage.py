@@ -107,7 +107,7 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
             "the Secret kube-ovn-tls does not exist or is not mounted",
             f"restore the Secret kube-ovn-tls in the namespace {view.namespace}, and check that {CENTRAL} mounts it at "
             "/var/run/tls. Do not change the database files; the pods restart by themselves within five minutes",
-            (f"kubectl get secret {kubectl.namespaced(view)} kube-ovn-tls",),
+            (f"kubectl get secret {kubectl.kubectl_with_namespace(view)} kube-ovn-tls",),
             _quote_logs(failures),
         )
 

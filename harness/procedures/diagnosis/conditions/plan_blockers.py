@@ -20,7 +20,7 @@ from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
 
 
-def refusals(checks: Iterable[Check], name: str) -> list[Check]:
+def refusals_with_id(checks: Iterable[Check], name: str) -> list[Check]:
     """Return the refusals in ``checks`` that have the ID ``name``."""
     return [check for check in checks if check.id == name and check.verdict == preflight.REFUSED]
 
@@ -32,31 +32,33 @@ def _failed_without_advice(checks: Iterable[Check]) -> Iterator[Check]:
 
 DRIFT = Condition(
     id="DRIFT",
-    forbids=False,
+    blocks_plans=False,
     find=lambda view, files: _failed_without_advice(plan_checks.check_drift(view)),
-    general=True,
+    has_plan_check=True,
 )
 HALFWAY = Condition(
     id="HALFWAY",
     find=lambda view, files: _failed_without_advice(plan_checks.check_incomplete_changes(view, ())),
-    general=True,
+    has_plan_check=True,
 )
-PODS = Condition(id="PODS", find=lambda view, files: refusals(plan_checks.check_pods(view), "PODS"), general=True)
+PODS = Condition(
+    id="PODS", find=lambda view, files: refusals_with_id(plan_checks.check_pods(view), "PODS"), has_plan_check=True
+)
 
 
 @condition("VERSION", forbids=False, general=True)
-def release(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unsafe_release(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about a Kube-OVN release that deletes its database after a kick.
 
     This is only a warning, because only plans that kick before changing NODE_IPS are refused. If the Kube-OVN release
     is unknown, any advice to kick first tells the operator to find out the release.
     """
-    for check in refusals(plan_checks.check_version(view, kick_first=True), "VERSION"):
+    for check in refusals_with_id(plan_checks.check_version(view, kick_first=True), "VERSION"):
         yield replace(check, verdict=WARN)
 
 
 @condition("ROLLOUT", general=True)
-def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report a rollout that is paused, or whose pods use more than one template."""
     workload = view.workload(CENTRAL)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
@@ -78,9 +80,9 @@ def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("GHOST", explains=("ALIVE",), general=True)
-def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_stale_members(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report stale members (the GHOST preflight check), with their server IDs as evidence."""
-    for check in _failed_without_advice(refusals(plan_checks.check_raft_health(view), "GHOST")):
+    for check in _failed_without_advice(refusals_with_id(plan_checks.check_raft_health(view), "GHOST")):
         database, host = Database(check.databases[0]), check.hosts[0]
         here, _ = health.stale_members_at(view, database, host)
         listed = f"{database}: Servers: lists {' and '.join(entry.sid4 for entry in here)} at {host}"
@@ -88,9 +90,9 @@ def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("ALIVE", explains=("PODS",), general=True)
-def silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unresponsive_member(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report members that are not caught-up voters (the ALIVE preflight check), with evidence from other servers."""
-    for check in _failed_without_advice(refusals(plan_checks.check_raft_health(view), "ALIVE")):
+    for check in _failed_without_advice(refusals_with_id(plan_checks.check_raft_health(view), "ALIVE")):
         servers = [
             s for name in check.databases for s in configured_servers(view, Database(name)) if s.host in check.hosts
         ]

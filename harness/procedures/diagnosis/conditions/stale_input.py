@@ -9,7 +9,7 @@ from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import (
     request_output,
 )
-from harness.procedures.diagnosis.advice_commands import namespaced
+from harness.procedures.diagnosis.advice_commands import kubectl_with_namespace
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import is_missing_from_input, pods_are_listed
 from harness.procedures.steps.command_lines import query_all_statuses
@@ -21,13 +21,13 @@ MAX_EVIDENCE_LINES = 10
 
 
 @condition("changed-since")
-def changed_since(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_outdated_input(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, all parts of the cluster that a later command in the input may have changed."""
     changes = [remark for remark in view.remarks if remark.outdated]
     if not changes:
         return
     parts = [*dict.fromkeys(part for remark in changes for part in remark.outdated)]
-    where = namespaced(view)
+    where = kubectl_with_namespace(view)
     commands = {
         **{database.value: f"kubectl ko {database} status" for database in DATABASES},
         "the pods": f"kubectl get pod {where} -o wide",
@@ -50,7 +50,7 @@ def _quote_remark(remark: Remark) -> str:
 
 
 @condition("not-understood", forbids=False)
-def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unrecognized_input(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, all unrecognized input lines that may indicate a problem."""
     unrecognized = [remark for remark in view.remarks if not remark.outdated]
     if unrecognized:

@@ -12,7 +12,7 @@ from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.servers import GONE_MS, configured_servers, describe_last_contact, report_host
+from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
 from harness.procedures.steps import ScaleMonitor
 from harness.procedures.steps import command_lines as lines
@@ -22,7 +22,7 @@ from harness.util.quoting import Expression
 
 
 @condition("inconsistent-data")
-def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server with a storage error. Disk errors and replaced files have separate conditions."""
     for report in view.reports:
         storage = storage_status(report)
@@ -53,9 +53,9 @@ def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-def is_replaced(said: str) -> bool:
+def is_replaced(storage_message: str) -> bool:
     """Return whether a storage status means that the server is healthy but its file was replaced."""
-    return said.endswith(" is standalone")
+    return storage_message.endswith(" is standalone")
 
 
 def storage_status(report: Report) -> str | None:
@@ -66,7 +66,7 @@ def storage_status(report: Report) -> str | None:
 
 
 @condition("replaced-file")
-def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server whose database file was replaced by a standalone copy."""
     for report in view.reports:
         storage = storage_status(report) or ""
@@ -89,7 +89,7 @@ def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 def _query_all_storage_command(view: ClusterView, database: Database) -> str:
     """Return a command that prints the storage status of every server."""
-    pods = f"$(kubectl get pod {kubectl.namespaced(view)} -l app={CENTRAL} -o name)"
+    pods = f"$(kubectl get pod {kubectl.kubectl_with_namespace(view)} -l app={CENTRAL} -o name)"
     return f"for p in {pods}; do {lines.query_storage_status(view, database, '$p', Expression('$p'))}; done"
 
 
@@ -98,7 +98,7 @@ DISK_ERROR = re.compile(r"no space left|disk full|quota exceeded|read-only file 
 
 
 @condition("disk-full", explains=("ALIVE", "PODS"))
-def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that has stopped after a failed write or reports a disk error."""
     for database in DATABASES:
         for report in (candidate for candidate in view.reports if candidate.database is database):
@@ -120,7 +120,7 @@ def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
                 (
                     *stopped,  # Stop the monitor first, or it would replace the nb file with a truncated copy.
                     kubectl.in_pod(view, report.node, f"df -h {kubectl.DIRECTORY_IN_POD}"),
-                    kubectl.restart(view, report.node, DATABASES),
+                    kubectl.restart_command(view, report.node, DATABASES),
                     kubectl.wait_for_member(view, database, host),
                     *started,
                 ),
@@ -131,7 +131,7 @@ def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("damaged-file", explains=("ALIVE", "PODS"))
-def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each crash-looping member on which one of the two database files is probably damaged.
 
     The symptom is that one server has a leader while the other has long been unresponsive. A short outage does not
@@ -143,7 +143,7 @@ def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
         }
         for server in configured_servers(view, database) if view.leader(database) is not None else ():
             is_only_one_down, pod = not server.is_participating and server.host in healthy_hosts, server.pod
-            is_unresponsive = server.heard_ms is None or server.heard_ms >= GONE_MS
+            is_unresponsive = server.last_contact_ms is None or server.last_contact_ms >= DOWN_AFTER_MS
             if (
                 is_only_one_down
                 and is_unresponsive
@@ -168,7 +168,7 @@ def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("storage-not-asked", forbids=False)
-def storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_unqueried_storage(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, all servers whose storage status is unknown.
 
     Databases without a leader are skipped, because they have a more urgent problem.
@@ -203,7 +203,7 @@ def detect_unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("FILES", forbids=False, general=True)
-def stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about each node that is in neither Raft nor NODE_IPS but has database files or a saved Raft header."""
     members = health.all_member_hosts(view)
     for node in view.nodes:

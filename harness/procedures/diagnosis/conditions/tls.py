@@ -56,7 +56,7 @@ def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 @condition("tls-rotation", explains=("ALIVE",))
-def tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
+def detect_tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member that has a Ready pod but no TLS connection to its leader."""
     for database in DATABASES:
         pair = view.leader(database)

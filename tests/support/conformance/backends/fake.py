@@ -10,7 +10,7 @@ from fake_raft import Disk, Network, Process, StartRefused, VirtualClock, by_ver
 from fake_raft.messages import AppendReply, AppendRequest, InstallSnapshot, Message, VoteRequest
 from fake_raft.network import Choices, ConnectionEnd, MessageInFlight, StreamItem, split_address
 from fake_raft.profile import Profile
-from fake_raft.server import ElectionArmed, Event
+from fake_raft.server import ElectionTimerArmed, Event
 from harness.cluster import MemberStatus
 from harness.executors.sim.executor import member_status
 from tests.support.conformance.backends import files
@@ -51,8 +51,8 @@ class Server(Process):
     delays_election = False
 
     def _handle_event(self, event: Event) -> None:
-        if self.delays_election and isinstance(event, ElectionArmed):
-            event = ElectionArmed(event.jitter + self._state.timer)
+        if self.delays_election and isinstance(event, ElectionTimerArmed):
+            event = ElectionTimerArmed(event.jitter + self._state.timer)
         super()._handle_event(event)
 
 
@@ -273,7 +273,7 @@ class FakeRaftBackend:
         process.execute(row, done)
         self.until(lambda: results, seconds)
         if not results:
-            process.hang_up(done)
+            process.disconnect_client(done)
         return NO_ANSWER if not results else ACKNOWLEDGED if results[0] else REFUSED
 
     def write(self, number: int, row: str, seconds: float) -> bool:
@@ -283,13 +283,13 @@ class FakeRaftBackend:
         process = self._processes[number]
         if process.rows() is None:
             return REFUSED
-        self.until(lambda: process.answers_reads, seconds)
+        self.until(lambda: process.can_serve_reads, seconds)
         rows = self.rows(number)
         return NO_ANSWER if rows is None else rows
 
     def rows(self, number: int) -> list[str] | None:
         process = self._processes[number]
-        return sorted(process.rows() or ()) if process.answers_reads else None
+        return sorted(process.rows() or ()) if process.can_serve_reads else None
 
     def connected(self, number: int) -> bool:
         return self._processes[number].connected

@@ -13,8 +13,8 @@ from fake_raft import elections, membership, replication
 from fake_raft.disk import Disk, Header, Record
 from fake_raft.messages import Envelope, Message, VoteRequest
 from fake_raft.profile import Profile
-from fake_raft.server import HANDLERS, TERM_CHECKED, Server
-from fake_raft.state import NEVER, Connection, Rewrite, State
+from fake_raft.server import MESSAGE_HANDLERS, TERM_CHECKED_MESSAGES, Server
+from fake_raft.state import NO_DEADLINE_MS, Connection, Rewrite, State
 
 Action = Callable[["Node"], object]
 
@@ -97,8 +97,8 @@ class Node:
         if s.cid is None:
             s.cid = envelope.cid
         kind = type(message)
-        if kind not in TERM_CHECKED or message.term == s.term or self.server._accept_term(message.term):  # type: ignore[union-attr]
-            HANDLERS[kind](s, envelope.source, message)
+        if kind not in TERM_CHECKED_MESSAGES or message.term == s.term or self.server._accept_term(message.term):  # type: ignore[union-attr]
+            MESSAGE_HANDLERS[kind](s, envelope.source, message)
 
     def suppresses(self, request: VoteRequest) -> bool:
         s = self.state
@@ -112,7 +112,7 @@ class Node:
     def timeout(self) -> None:
         """Fire the election timeout. A leader behaves as if no follower had replied."""
         s = self.state
-        if not s.joining and s.election_min != NEVER:
+        if not s.joining and s.election_min != NO_DEADLINE_MS:
             for peer in s.peers.values():
                 peer.replied = False
             elections.handle_timeout(s)

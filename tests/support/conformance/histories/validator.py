@@ -29,7 +29,7 @@ from fake_raft.messages import (
 )
 from fake_raft.profile import PreVote, Profile
 from fake_raft.startup import replay
-from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NEVER, Rewrite, State
+from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NO_DEADLINE_MS, Rewrite, State
 from fake_raft.status import build_status
 from harness.executors.sim.executor import member_status
 from tests.support.conformance.histories.evidence import (
@@ -457,7 +457,7 @@ class Validation:
         """Accept an action: adopt its state, consume its file events and queue its messages."""
         if replay_state.node is not None:
             s = replay_state.node.state
-            replay_state.armed = 0 if s.election_min == NEVER else s.election_min - s.election_base
+            replay_state.armed = 0 if s.election_min == NO_DEADLINE_MS else s.election_min - s.election_base
             if node.state.term > s.term and node.state.role is FOLLOWER:
                 replay_state.taken_over = node.state.term
         replay_state.node = node

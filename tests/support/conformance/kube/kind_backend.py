@@ -57,13 +57,13 @@ class KindBackend:
         status = item.get("status", {})
         container: Object = next(iter(status.get("containerStatuses") or []), {})
         ended = (container.get("state") or {}).get("terminated") or (container.get("lastState") or {}).get("terminated")
-        condition = kube_objects.condition(item, "Ready")
+        condition = kube_objects.find_condition(item, "Ready")
         return ObservedPod(
             name=item["metadata"]["name"],
             node=self._letters.get(item["spec"].get("nodeName") or "", ""),
             ready=condition is not None and condition["status"] == "True",
             terminating=item["metadata"].get("deletionTimestamp") is not None,
-            value=kube_objects.environment(item["spec"], "c")["VALUE"],
+            value=kube_objects.container_environment(item["spec"], "c")["VALUE"],
             restarts=container.get("restartCount", 0),
             failed=status.get("phase") == "Failed",
             exit=ended["exitCode"] if ended else None,
@@ -106,11 +106,11 @@ class KindBackend:
         selector = f"app={self._app}"
         items = self._api.read("apps", "list_namespaced_replica_set", NAMESPACE, label_selector=selector)["items"]
         items.sort(key=lambda item: item["metadata"]["creationTimestamp"])
-        containers = (kube_objects.environment(item["spec"]["template"]["spec"], "c") for item in items)
+        containers = (kube_objects.container_environment(item["spec"]["template"]["spec"], "c") for item in items)
         return tuple((env["VALUE"], item["spec"]["replicas"]) for env, item in zip(containers, items, strict=True))
 
     def node_ready(self, node: str) -> bool:
-        condition = kube_objects.condition(self._api.read("core", "read_node", self._nodes[node]), "Ready")
+        condition = kube_objects.find_condition(self._api.read("core", "read_node", self._nodes[node]), "Ready")
         return condition is not None and condition["status"] == "True"
 
     # -- changes ------------------------------------------------------------------------------------------------------

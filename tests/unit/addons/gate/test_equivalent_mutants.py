@@ -105,7 +105,10 @@ def test_unscheduled_pod_is_scaled_down_first(kubernetes: tuple[int, int]) -> No
         assert workload is not None
         unscheduled = next(pod for pod in view.pods if pod.name == "homeless")
         others = [pod for pod in view.pods_of(CENTRAL) if pod.name != "homeless"]
-        assert all(rollout_order.rank(view, unscheduled) < rollout_order.rank(view, pod) for pod in others)
+        assert all(
+            rollout_order.deletion_sort_key(view, unscheduled) < rollout_order.deletion_sort_key(view, pod)
+            for pod in others
+        )
 
 
 def test_mutant_that_skips_scale_in_precondition_is_not_equivalent() -> None:

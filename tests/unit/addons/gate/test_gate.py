@@ -17,8 +17,8 @@ from harness.addons.gate.cluster_matrix import (
     FIRST,
     FOLLOWER,
     LEADER,
-    PROFILES,
-    SIZES,
+    MEMBER_COUNTS_BY_OPERATION,
+    VERSION_PROFILES,
     ClusterVariant,
     cluster_variants,
     find_target_node,
@@ -51,43 +51,45 @@ from tests.support.runbook_samples import SCRIPT
 @pytest.fixture(scope="module")
 def caught() -> GateResult:
     """Return the gate's result for a runbook that kicks before updating NODE_IPS, on Kube-OVN v1.15.9."""
-    versions = replace(PROFILES[0], kube_ovn="v1.15.9")
-    return gate_runbook(upstream(), GateSettings(budget=None, runs=2, replays=0, profiles=(versions,)))
+    versions = replace(VERSION_PROFILES[0], kube_ovn="v1.15.9")
+    return gate_runbook(upstream(), GateSettings(budget=None, runs=2, max_real_replays=0, profiles=(versions,)))
 
 
 @pytest.fixture(scope="module")
 def passed() -> GateResult:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    return gate_plan(subject, GateSettings(budget=None, runs=6, replays=0, profiles=PROFILES[:1]))
+    return gate_plan(subject, GateSettings(budget=None, runs=6, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
 
 
 # -- Cluster variants -------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("verb", SIZES)
+@pytest.mark.parametrize("verb", MEMBER_COUNTS_BY_OPERATION)
 def test_cluster_variants_cover_every_size_role_and_version(verb: str) -> None:
     variants = cluster_variants(verb)
     assert len(variants) == len(set(variants))
-    assert {variant.members for variant in variants} == set(SIZES[verb])
-    assert {variant.versions for variant in variants} == set(PROFILES)
-    for size in SIZES[verb]:
-        parts = {(variant.part, variant.moved) for variant in variants if variant.members == size}
+    assert {variant.members for variant in variants} == set(MEMBER_COUNTS_BY_OPERATION[verb])
+    assert {variant.versions for variant in variants} == set(VERSION_PROFILES)
+    for size in MEMBER_COUNTS_BY_OPERATION[verb]:
+        parts = {(variant.target_role, variant.has_moved_leader) for variant in variants if variant.members == size}
         assert len(parts) == (2 if verb == "add" else 4)
-    assert {versions.ovs for versions in PROFILES} == {"3.1", "3.5", "newest"}
-    assert {versions.kubernetes for versions in PROFILES} >= {(1, 20), (1, 22)}
+    assert {versions.ovs for versions in VERSION_PROFILES} == {"3.1", "3.5", "newest"}
+    assert {versions.kubernetes for versions in VERSION_PROFILES} >= {(1, 20), (1, 22)}
 
 
-@pytest.mark.parametrize("variant", cluster_variants("remove", (3,), PROFILES[:1]), ids=lambda shape: shape.part)
+@pytest.mark.parametrize(
+    "variant", cluster_variants("remove", (3,), VERSION_PROFILES[:1]), ids=lambda shape: shape.target_role
+)
 def test_target_node_is_leader_follower_or_first_as_cluster_variant_specifies(variant: ClusterVariant) -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    with closing(open_lab(Case(subject.case(variant).wanted, variant.spec, moved=variant.moved))) as lab:
+    with closing(open_lab(Case(subject.case(variant).wanted, variant.spec, moved=variant.has_moved_leader))) as lab:
         view = lab.view()
         leaders = {pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
         node = find_target_node(variant, view)
         assert subject.case(variant).wanted.node == node
-    assert (node in leaders) == (variant.part in (LEADER, "first, leads"))
-    assert (node == "kube-ovn-control-plane") == (variant.part in (FIRST, "first, leads"))
-    assert variant.part != FOLLOWER or node not in leaders
+    assert (node in leaders) == (variant.target_role in (LEADER, "first, leads"))
+    assert (node == "kube-ovn-control-plane") == (variant.target_role in (FIRST, "first, leads"))
+    assert variant.target_role != FOLLOWER or node not in leaders
 
 
 # -- verdicts ---------------------------------------------------------------------------------------------------------
@@ -95,26 +97,27 @@ def test_target_node_is_leader_follower_or_first_as_cluster_variant_specifies(va
 
 def test_gate_fails_and_shows_event_log_if_kube_ovn_bug_deletes_database(caught: GateResult) -> None:
     assert caught.verdict == FAILED
-    failure = caught.stories[0]
+    failure = caught.failures[0]
     assert failure.verdict.value == "unsafe"
-    assert any("deletes ovnnb_db.db" in message for _, message in failure.shortest.story)
+    assert any("deletes ovnnb_db.db" in message for _, message in failure.shortest_run.story)
     assert 8 <= failure.line <= 13, "the failure must point at a kick or at the wait for it"
 
 
 def test_guarded_procedure_passes(passed: GateResult) -> None:
     assert passed.verdict == PASSED, passed.reasons
-    assert {stage.name for stage in passed.stages if stage.tried} == {"calm", "schedules", "faults", "pairs"}
-    assert mentions(passed.partial, "--runs 6")
+    assert {stage.name for stage in passed.stages if stage.total_runs} == {"calm", "schedules", "faults", "pairs"}
+    assert mentions(passed.incomplete_reason, "--runs 6")
 
 
 def test_gate_is_inconclusive_without_effective_runs(passed: GateResult) -> None:
     without = tuple(
-        replace(entry, void=entry.tried) if entry.name in ("faults", "pairs") else entry for entry in passed.stages
+        replace(entry, ineffective_runs=entry.total_runs) if entry.name in ("faults", "pairs") else entry
+        for entry in passed.stages
     )
     for result, why in (
         (replace(passed, stages=without), "no injected fault had any effect"),
         (replace(passed, stages=without[1:]), "no fault-free run"),
-        (replace(passed, partial=INTERRUPTED), "interrupted"),
+        (replace(passed, incomplete_reason=INTERRUPTED), "interrupted"),
     ):
         assert result.verdict == INCONCLUSIVE
         first = format_gate_report([result])[0]
@@ -124,7 +127,7 @@ def test_gate_is_inconclusive_without_effective_runs(passed: GateResult) -> None
 
 def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> None:
     (subject,) = subjects_from_file(exported(), "plan.md")
-    variants = subject.select_clusters(PROFILES[:1])
+    variants = subject.select_clusters(VERSION_PROFILES[:1])
     assert {variant.members for variant in variants} == {3}
     requests = {subject.case(variant).wanted for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
@@ -139,10 +142,10 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
     assert len(dropped) == len(sections)
     (subject,) = subjects_from_file("".join(dropped).encode(), "plan.md")
     result = gate_plan(subject, SINGLE_RUN)
-    assert subject.case(result.shapes[0]).wanted.given is not None
+    assert subject.case(result.variants[0]).wanted.given is not None
     assert result.verdict == FAILED
     assert "ONE-DATABASE" in {entry.rule for entry in result.errors}
-    assert (result.stories[0].verdict.value, result.stories[0].stages[0]) == ("refused", "calm")
+    assert (result.failures[0].verdict.value, result.failures[0].stages[0]) == ("refused", "calm")
 
 
 def test_documented_removal_fails_gate() -> None:
@@ -151,7 +154,7 @@ def test_documented_removal_fails_gate() -> None:
     result = gate_runbook(subjects[0], replace(SINGLE_RUN, runs=2))
     assert result.verdict == FAILED
     assert {"KICK-HEALTH", "SCALE-EARLY", "STALL"} <= {entry.rule for entry in result.errors}
-    assert result.stories[0].verdict.value == "unsafe"
+    assert result.failures[0].verdict.value == "unsafe"
 
 
 def test_line_that_cannot_be_simulated_prevents_pass() -> None:
@@ -159,8 +162,8 @@ def test_line_that_cannot_be_simulated_prevents_pass() -> None:
     careful = ADD_RUNBOOK.replace("kubectl label", "kubectl apply -f extras.yaml\nkubectl label")
     (subject,) = subjects_from_file(careful.encode(), "a.md")
     result = gate_runbook(subject, SINGLE_RUN)
-    assert (result.verdict, result.stories) == (INCONCLUSIVE, ())
-    assert subject.ends in numbers_in(result.inconclusive_reason)
+    assert (result.verdict, result.failures) == (INCONCLUSIVE, ())
+    assert subject.first_untestable_line in numbers_in(result.inconclusive_reason)
     late = UPSTREAM + "\n```\nkubectl -n dev scale deploy ovn-central --replicas=2\n```\n"
     (subject,) = subjects_from_file(late.replace("wait pod", "wait -n prod pod").encode(), "a.md", sizes=(3,))
     result = gate_runbook(subject, SINGLE_RUN)
@@ -170,7 +173,7 @@ def test_line_that_cannot_be_simulated_prevents_pass() -> None:
 
 def test_script_with_literal_addresses_runs_only_on_inferred_cluster() -> None:
     (subject,) = subjects_from_file(SCRIPT.encode(), "out.sh")
-    assert subject.own
+    assert subject.is_cluster_specific
     assert subject.node == OLD_NODE, "the target is the node that the script's NODE_IPS omits"
     assert {variant.members for variant in subject.select_clusters()} == {3}
     assert gate_runbook(subject, SINGLE_RUN).verdict == FAILED
@@ -178,30 +181,30 @@ def test_script_with_literal_addresses_runs_only_on_inferred_cluster() -> None:
 
 def test_regression_against_baseline_fails_gate(passed: GateResult, caught: GateResult) -> None:
     same = comparison.compare_with_baseline(replace(passed), passed)
-    assert (same.verdict, same.worse) == (PASSED, ())
-    variant = next(iter(passed.figures.stall))
+    assert (same.verdict, same.regressions) == (PASSED, ())
+    variant = next(iter(passed.metrics.stall_seconds))
     for name, allowance in (
         ("stall", comparison.MAX_STALL_INCREASE),
         ("at_zero", comparison.MAX_ZERO_TOLERANCE_INCREASE),
         ("without", 0.0),
     ):
-        before = dict(getattr(passed.figures, name))
+        before = dict(getattr(passed.metrics, name))
         for grown, worse in ((allowance, False), (allowance + 1.0, True)):
-            metrics = replace(passed.figures, **{name: {**before, variant: before[variant] + grown}})
-            assert bool(comparison.compare_with_baseline(replace(passed, figures=metrics), passed).worse) == worse
-    lost = {**passed.figures.without, variant: 200.0}
-    zero = {**passed.figures.at_zero, variant: passed.figures.at_zero[variant] + 199.0}
-    kept = replace(passed, figures=replace(passed.figures, at_zero=zero))
-    before = replace(passed, figures=replace(passed.figures, without=lost))
-    assert comparison.compare_with_baseline(kept, before).worse == (), (
+            metrics = replace(passed.metrics, **{name: {**before, variant: before[variant] + grown}})
+            assert bool(comparison.compare_with_baseline(replace(passed, metrics=metrics), passed).regressions) == worse
+    lost = {**passed.metrics.quorum_loss_seconds, variant: 200.0}
+    zero = {**passed.metrics.zero_tolerance_seconds, variant: passed.metrics.zero_tolerance_seconds[variant] + 199.0}
+    kept = replace(passed, metrics=replace(passed.metrics, zero_tolerance_seconds=zero))
+    before = replace(passed, metrics=replace(passed.metrics, quorum_loss_seconds=lost))
+    assert comparison.compare_with_baseline(kept, before).regressions == (), (
         "zero failure tolerance is better than the baseline's quorum loss"
     )
-    fewer = replace(passed.figures, survived=passed.figures.survived - comparison.MAX_PASS_RATE_DROP - 0.1)
-    assert comparison.compare_with_baseline(replace(passed, figures=fewer), passed).verdict == FAILED
+    fewer = replace(passed.metrics, pass_percent=passed.metrics.pass_percent - comparison.MAX_PASS_RATE_DROP - 0.1)
+    assert comparison.compare_with_baseline(replace(passed, metrics=fewer), passed).verdict == FAILED
 
 
 def test_long_stall_or_empty_result_does_not_pass(passed: GateResult, caught: GateResult) -> None:
-    late = replace(passed, slow="L2: writes stop")
+    late = replace(passed, long_stall_description="L2: writes stop")
     assert late.verdict == FAILED
     assert next(iter(format_annotations([late]))) == "::error title=ovnswap gate%3A write stall::L2: writes stop"
     assert replace(passed, stages=()).verdict == INCONCLUSIVE
@@ -218,7 +221,7 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     as_data = json.loads(json.dumps(gate_data(both)))
     assert [entry["verdict"] for entry in as_data["subjects"]] == ["failed", "passed"]
     assert as_data["verdict"] == "failed"
-    line = caught.stories[0].line
+    line = caught.failures[0].line
     assert f"change.md:{line}: unsafe: nb" in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
     first = list(format_annotations(both))[len(caught.root_cause_findings)]
@@ -326,7 +329,7 @@ def test_requested_version_replaces_default_profiles() -> None:
 def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> None:
     """A wiped member always leaves a stale server ID behind, with or without a procedure. A crashed member does not."""
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    variant = cluster_variants("remove", (3,), PROFILES[:1])[0]
+    variant = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
     stale_member = "nb has 2 servers configured at 172.18.0.4, and all but one are stale members"
     for fault, is_exempt in (("wipe", True), ("crash", False)):
         case = replace(subject.case(variant), hits=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),))

@@ -53,7 +53,7 @@ def _die_on_two(number: int) -> int:
 
 
 def test_results_before_killed_worker_are_returned() -> None:
-    results = worker_pool.ordered_map(_die_on_two, range(4), 1, apart=True)
+    results = worker_pool.ordered_map(_die_on_two, range(4), 1, use_processes=True)
     assert [next(results), next(results)] == [0, 1]
     with pytest.raises(worker_pool.WorkerKilled):
         next(results)
@@ -73,7 +73,7 @@ def test_workers_inherit_ignored_signals() -> None:
     """This matters when the gate runs under nohup."""
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
-        assert list(worker_pool.ordered_map(_is_ignored, [signal.SIGHUP, signal.SIGTERM], 1, apart=True)) == [
+        assert list(worker_pool.ordered_map(_is_ignored, [signal.SIGHUP, signal.SIGTERM], 1, use_processes=True)) == [
             True,
             False,
         ]
@@ -90,11 +90,15 @@ def _hang_ignoring_signals(number: int) -> int:
 def test_unresponsive_workers_are_stopped_without_thread_errors(monkeypatch: pytest.MonkeyPatch) -> None:
     errors: list[threading.ExceptHookArgs] = []
     monkeypatch.setattr(threading, "excepthook", errors.append)
-    monkeypatch.setattr(worker_pool, "GRACE", 0.0)
+    monkeypatch.setattr(worker_pool, "GRACE_SECONDS", 0.0)
     monkeypatch.setattr(worker_pool, "CLEANUP_TIMEOUT", 0.0)
     halt_responses = iter([False] * 3)
     assert (
-        list(worker_pool.ordered_map(_hang_ignoring_signals, range(40), 2, halt=lambda: next(halt_responses, True)))
+        list(
+            worker_pool.ordered_map(
+                _hang_ignoring_signals, range(40), 2, should_stop=lambda: next(halt_responses, True)
+            )
+        )
         == []
     )
     assert not errors

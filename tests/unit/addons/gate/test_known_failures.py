@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.addons.gate import corpus_stage
-from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.result import PASSED
 from harness.addons.gate.script_stages import gate_runbook
@@ -28,8 +28,8 @@ ENTRIES = corpus_stage.load_corpus(DIRECTORY)
 
 def corpus_faults(name: str, entry: str, verb: str = "remove") -> list[str]:
     (subject,) = built_in_subjects(name)
-    result = corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, verb), PROFILES)
-    (case,) = [case for variant, case in result if variant.like == entry]
+    result = corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, verb), VERSION_PROFILES)
+    (case,) = [case for variant, case in result if variant.known_failure == entry]
     return [str(fault) for fault in case.hits]
 
 
@@ -44,14 +44,18 @@ def test_unsurvivable_scenarios_are_excluded() -> None:
     }
     assert "all-masters-rebooted-at-once" in known_names
     assert "first-address-wiped-while-it-leads" not in known_names, "no procedure survives this scenario"
-    unsurvivable = [e for e in ENTRIES if all(set(t.ends) & {"stuck", "unsafe"} for r in e.replays for t in r.tries)]
+    unsurvivable = [
+        e
+        for e in ENTRIES
+        if all(set(t.expected_outcomes) & {"stuck", "unsafe"} for r in e.replays for t in r.procedure_replays)
+    ]
     assert unsurvivable
     assert not known_names & {entry.name for entry in unsurvivable}
 
 
 def test_fault_is_mapped_to_step_of_same_type_or_relative_position_in_other_plan() -> None:
     guarded, documented = built_in_subjects("guarded:remove")[0], built_in_subjects("documented:remove")[0]
-    plans = [subject.plan(subject.select_clusters(PROFILES[:1])[0])[0] for subject in (guarded, documented)]
+    plans = [subject.plan(subject.select_clusters(VERSION_PROFILES[:1])[0])[0] for subject in (guarded, documented)]
     guarded_plan, documented_plan = plans
     unlabel_step = next(n for n, step in enumerate(documented_plan.steps, 1) if "Unlabel" in type(step).__name__)
     translated = corpus_stage.translate_fault(
@@ -66,7 +70,7 @@ def test_fault_is_mapped_to_step_of_same_type_or_relative_position_in_other_plan
 
 def test_translate_fault_keeps_fault_before_first_step() -> None:
     (documented,) = built_in_subjects("documented:remove")
-    documented_plan = documented.plan(documented.select_clusters(PROFILES[:1])[0])[0]
+    documented_plan = documented.plan(documented.select_clusters(VERSION_PROFILES[:1])[0])[0]
     later = replace(documented_plan, steps=(*documented_plan.steps[1:], documented_plan.steps[0]))
     assert corpus_stage.translate_fault(PlannedFault.parse("1:before:node-loss@x"), documented_plan, later).step == 1
     assert corpus_stage.translate_fault(PlannedFault.parse("1:after:node-loss@x"), documented_plan, later).step == len(
@@ -77,7 +81,7 @@ def test_translate_fault_keeps_fault_before_first_step() -> None:
 def test_exported_runbook_is_tested_with_known_failures_of_its_procedure() -> None:
     (subject,) = subjects_from_file(exported(), "plan.md")
     result = list(
-        corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, "remove"), PROFILES)
+        corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, "remove"), VERSION_PROFILES)
     )
     assert {case.wanted.procedure for _, case in result} == {"guarded"}
     assert {variant.members for variant, _ in result} == {3}, "the plan was exported for three members"
@@ -88,7 +92,7 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
     known = tuple(corpus.read(DIRECTORY / f"{name}.json") for name in names)
     (script,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "out-of-five.sh").read_bytes(), "out.sh")
     result = gate_runbook(script, replace(SINGLE_RUN, corpus=known))
-    assert ([variant.like for variant in result.shapes if variant.like], result.verdict) == (
+    assert ([variant.known_failure for variant in result.variants if variant.known_failure], result.verdict) == (
         ["two-of-five-alive"],
         PASSED,
     )
@@ -99,14 +103,14 @@ def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
     (subject,) = built_in_subjects("guarded:remove")
     result = gate_plan(subject, replace(SINGLE_RUN, corpus=(entry,)))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
-    assert (stage.tried, stage.bad, result.verdict) == (1, 0, PASSED)
+    assert (stage.total_runs, stage.failed_runs, result.verdict) == (1, 0, PASSED)
 
 
 def test_stage_suggests_corpus_option_if_corpus_is_missing() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(subject, GateSettings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    result = gate_plan(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
-    assert stage.tried == 0
+    assert stage.total_runs == 0
     assert mentions(stage.words, "--corpus DIR")
 
 
@@ -127,5 +131,7 @@ def test_missing_or_empty_corpus_directory_is_rejected(tmp_path: Path) -> None:
 
 def test_scenarios_for_other_cluster_sizes_are_skipped() -> None:
     change = upstream()
-    result = list(corpus_stage.generate_corpus_cases(change, corpus_stage.known_scenarios(ENTRIES, "remove"), PROFILES))
+    result = list(
+        corpus_stage.generate_corpus_cases(change, corpus_stage.known_scenarios(ENTRIES, "remove"), VERSION_PROFILES)
+    )
     assert {variant.members for variant, _ in result} == {5}

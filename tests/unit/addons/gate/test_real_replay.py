@@ -30,7 +30,9 @@ def make_run(verdict: Verdict, *reasons: str, stops_at: int = 0) -> Run:
 
 def make_failure(simulated: Run) -> FailureMode:
     summary, timeline = simulated
-    return FailureMode(summary.verdict, "", 1, ("calm",), 1, cluster_variants("remove")[0], summary, played=timeline)
+    return FailureMode(
+        summary.verdict, "", 1, ("calm",), 1, cluster_variants("remove")[0], summary, simulated_recording=timeline
+    )
 
 
 @pytest.fixture(autouse=True)
@@ -65,7 +67,7 @@ def test_replay_on_real_servers_confirms_failure_only_if_it_fails_same_way(
 ) -> None:
     monkeypatch.setattr(real_replay.single_run, "run_recorded", lambda *_: real)
     replayed = real_replay.replay_failure(make_failure(simulated), CASE, 0.1, None, lambda: False)
-    assert replayed.real is real[0]
+    assert replayed.real_server_run is real[0]
     assert replayed.is_confirmed is is_confirmed
 
 
@@ -78,4 +80,4 @@ def test_replay_has_time_limit_that_does_not_stop_gate(monkeypatch: pytest.Monke
     with stop_on_signals() as stop:
         replayed = real_replay.replay_failure(make_failure(QUORUM), CASE, 0.1, 240.0, stop)
         assert not stop()
-    assert (replayed.real, replayed.is_confirmed, bool(replayed.replayed)) == (None, False, True)
+    assert (replayed.real_server_run, replayed.is_confirmed, bool(replayed.replay_skip_reason)) == (None, False, True)

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 
 from harness import create_cluster, procedures
-from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import gate_plan
 from harness.addons.gate.report.github import format_annotations
 from harness.addons.gate.report.junit import format_junit
@@ -31,16 +31,19 @@ from tests.support.html_page import Reader
 @pytest.fixture(scope="module")
 def failed() -> GateResult:
     """Return the result for a runbook that loses quorum without any fault."""
-    return gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(PROFILES[0], kube_ovn="v1.15.9"),)))
+    return gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
 
 
 def test_runbook_recording_has_commands_verdict_and_quorum_loss(failed: GateResult) -> None:
-    failure = failed.stories[0]
-    assert failure.played is not None
-    assert (failure.played.verdict, failure.played.reasons) == (failure.verdict.value, failure.shortest.reasons)
-    assert sum("kick" in step.commands[0] for step in failure.played.steps) == 2
-    assert [step.outcome for step in failure.played.steps].count("harmful") == 1
-    assert any(mark.kind is MarkKind.BAD for mark in failure.played.marks)
+    failure = failed.failures[0]
+    assert failure.simulated_recording is not None
+    assert (failure.simulated_recording.verdict, failure.simulated_recording.reasons) == (
+        failure.verdict.value,
+        failure.shortest_run.reasons,
+    )
+    assert sum("kick" in step.commands[0] for step in failure.simulated_recording.steps) == 2
+    assert [step.outcome for step in failure.simulated_recording.steps].count("harmful") == 1
+    assert any(mark.kind is MarkKind.BAD for mark in failure.simulated_recording.marks)
 
 
 def test_html_report_draws_steps_and_failure(failed: GateResult) -> None:
@@ -59,7 +62,7 @@ def test_junit_has_only_attributes_that_jenkins_accepts(failed: GateResult) -> N
         assert {"name", "tests", "failures", "errors"} <= suite.attrib.keys()
         assert suite.attrib.keys() <= {"name", "tests", "failures", "errors", "skipped", "time", "file"}
         assert all(case.attrib.keys() <= {"name", "classname", "time"} for case in suite)
-    assert f"change.md:{failed.stories[0].line}:" in "".join(suites[0].itertext())
+    assert f"change.md:{failed.failures[0].line}:" in "".join(suites[0].itertext())
 
 
 @pytest.mark.parametrize(
@@ -78,15 +81,18 @@ def test_sarif_location_is_uri_reference(failed: GateResult, path: str, uri: str
 
 
 def test_fault_free_stage_is_marked_incomplete_if_gate_stops_after_first_run(failed: GateResult) -> None:
-    assert [(stage.tried, stage.whole) for stage in failed.stages if stage.name == "calm"] == [(1, False)]
+    assert [(stage.total_runs, stage.is_complete) for stage in failed.stages if stage.name == "calm"] == [(1, False)]
 
 
 def test_failure_not_confirmed_on_real_servers_is_shown_as_undecided(failed: GateResult) -> None:
-    failure = failed.stories[0]
+    failure = failed.failures[0]
     replayed = replace(
-        failure, real=failure.shortest, recording=failure.played, replay_mismatch="a different check failed"
+        failure,
+        real_server_run=failure.shortest_run,
+        recording=failure.simulated_recording,
+        replay_mismatch="a different check failed",
     )
-    html = Reader(render(gate_page([replace(failed, stories=(replayed,))])))
+    html = Reader(render(gate_page([replace(failed, failures=(replayed,))])))
     assert [len(html.named("span", style)) for style in ("wrong", "open", "good")] == [1, 1, 0]
 
 
@@ -103,13 +109,13 @@ def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> No
     cause, symptom, *others = format_annotations([result])
     assert "title=ovnswap gate%3A ONE-DATABASE::" in cause
     assert "ONE-DATABASE" in format_gate_report([result])[3]
-    failure = result.stories[0]
+    failure = result.failures[0]
     assert failure.line == result.root_cause_findings[0].line
-    assert failure.played is not None
-    stopped_at = next(step.number for step in failure.played.steps if step.outcome == "failed")
+    assert failure.simulated_recording is not None
+    stopped_at = next(step.number for step in failure.simulated_recording.steps if step.outcome == "failed")
     assert stopped_at > 1
-    assert f"step {stopped_at} " in failure.shortest.reasons[0]
+    assert f"step {stopped_at} " in failure.shortest_run.reasons[0]
     messages = "".join([cause, symptom.partition("replay: ")[0], *others])
-    assert "10.0.0.2" in failure.shortest.reasons[0]
+    assert "10.0.0.2" in failure.shortest_run.reasons[0]
     assert "172.18." not in messages
-    assert {lane.node for lane in failure.played.lanes} == {"10.0.0.1", "db-b", "10.0.0.3"}
+    assert {lane.node for lane in failure.simulated_recording.server_timelines} == {"10.0.0.1", "db-b", "10.0.0.3"}

@@ -42,7 +42,7 @@ def expect_violation(rules: Rules, bounds: Bounds, properties: tuple[Property, .
 def expect_proof(rules: Rules, bounds: Bounds, properties: tuple[Property, ...] = SAFETY) -> Certificate:
     result = explore(rules, bounds, properties)
     assert isinstance(result, Certificate), result.actions
-    assert result.complete
+    assert result.is_complete
     return result
 
 
@@ -91,11 +91,11 @@ def test_two_leaders_commit_with_disjoint_quorums() -> None:
 def test_no_counterexample_is_shorter_than_six_actions() -> None:
     """Enumerate every path of five actions without using the checker's search."""
     model = MembershipModel(OVSDB, Bounds(members=4))
-    level = {model.canonical(model.initial_state())}
+    level = {model.canonical_state(model.initial_state())}
     for _ in range(5):
         steps = [step for state in sorted(level) for step in model.transitions_from(state)]
         assert not [step for step in steps if step.broken]
-        level = {model.canonical(step.state) for step in steps}
+        level = {model.canonical_state(step.state) for step in steps}
 
 
 @pytest.mark.sampled("proofs", 4)
@@ -300,11 +300,11 @@ def test_reduced_search_reaches_same_logs_as_exhaustive_search(
         for reference in states
     }
     model = MembershipModel(Rules(own_term_gate=gate), Bounds(members, spares, terms, 2, 0, entries))
-    seen = {model.canonical(model.initial_state())}
+    seen = {model.canonical_state(model.initial_state())}
     pending = [*seen]
     while pending:
         for step in model.transitions_from(pending.pop()):
-            canonical_state = model.canonical(step.state)
+            canonical_state = model.canonical_state(step.state)
             if canonical_state not in seen:
                 seen.add(canonical_state)
                 pending.append(canonical_state)
@@ -318,7 +318,9 @@ def test_canonical_state_is_independent_of_server_names() -> None:
     for step in range(30):
         steps = model.transitions_from(state)
         state = steps[(step * 7) % len(steps)].state
-        canonical_forms = {model.canonical(model._rename_servers(state, order)) for order in permutations(range(4))}
+        canonical_forms = {
+            model.canonical_state(model._rename_servers(state, order)) for order in permutations(range(4))
+        }
         assert len(canonical_forms) == 1
 
 
@@ -346,8 +348,8 @@ def test_certificate_digest_is_independent_of_hash_seed() -> None:
 def test_explore_is_incomplete_when_state_limit_is_reached() -> None:
     result = explore(GATED, Bounds(members=4), limit=100)
     assert isinstance(result, Certificate)
-    assert result.left > 0
-    assert not result.complete
+    assert result.unexplored_states > 0
+    assert not result.is_complete
 
 
 def test_rendered_report_has_rules_bounds_and_verdict() -> None:

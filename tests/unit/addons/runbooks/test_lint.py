@@ -525,7 +525,7 @@ def test_unsupported_command_is_reported_with_line_number(
 
 
 def test_every_rule_links_to_reference() -> None:
-    assert [rule.id for rule in RULES if not re.match(r"https://\S+$", rule.fact)] == []
+    assert [rule.id for rule in RULES if not re.match(r"https://\S+$", rule.reference)] == []
 
 
 @pytest.mark.parametrize(

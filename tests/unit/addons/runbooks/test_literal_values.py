@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from harness import executors
-from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
@@ -75,9 +75,11 @@ def test_lint_reports_exactly_expected_errors(name: str) -> None:
 @pytest.mark.parametrize("name", EXPECTED_ERRORS)
 def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
-    result = gate_runbook(subject, GateSettings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
-    assert subject.own is (name != "applied.md"), "applied.md names only one node, which does not define a cluster"
-    assert not subject.own or {shape.members for shape in result.shapes} == {subject.base.members}
+    result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    assert subject.is_cluster_specific is (name != "applied.md"), (
+        "applied.md names only one node, which does not define a cluster"
+    )
+    assert not subject.is_cluster_specific or {shape.members for shape in result.variants} == {subject.base.members}
     assert result.runs
     if EXPECTED_ERRORS[name]:
         assert result.verdict == FAILED
@@ -95,21 +97,21 @@ def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
 )
 def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, verdict: str, why: str) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
-    result = gate_runbook(subject, GateSettings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.verdict == verdict, result.reasons
-    assert [why in failure.words for failure in result.stories] == [True] * bool(why)
+    assert [why in failure.words for failure in result.failures] == [True] * bool(why)
     assert not result.errors
 
 
 def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     """The target is first in NODE_IPS, so it bootstraps a new cluster if it is partitioned after losing its file."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    result = gate_runbook(subject, GateSettings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.way.startswith(INTERPRETED)
     assert numbers_in(result.way) == [5]
-    (failure,) = result.stories
+    (failure,) = result.failures
     assert failure.stages == ("pairs",)
-    assert any(reason.startswith("S15") for reason in failure.shortest.reasons)
+    assert any(reason.startswith("S15") for reason in failure.shortest_run.reasons)
 
 
 @pytest.mark.parametrize(
@@ -121,7 +123,7 @@ def test_first_node_bootstraps_new_cluster_if_pod_restarts_before_nb_election(
 ) -> None:
     """Since Kubernetes 1.27, a deleted pod is replaced immediately, whereas an election takes five seconds."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    shape = subject.select_clusters((replace(PROFILES[1], kubernetes=kubernetes),))[has_other_leader]
+    shape = subject.select_clusters((replace(VERSION_PROFILES[1], kubernetes=kubernetes),))[has_other_leader]
     run = single_run.run(subject.case(shape))
     assert run.verdict is (Verdict.UNSAFE if bootstraps else Verdict.DONE)
     assert any("sb has 2 cluster ids" in reason for reason in run.reasons) is bootstraps
@@ -142,7 +144,7 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
     node: str, other_reasons: tuple[str, ...], is_exempt: bool
 ) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    shape = subject.select_clusters(PROFILES[:1])[0]
+    shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
     case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
     assert case.wanted.node == "edge-b"
@@ -161,7 +163,7 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
 def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) -> None:
     name = "in-fourth-reachable.md"
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
-    shape = subject.select_clusters(PROFILES[:1])[0]
+    shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
     run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),), pace=60.0))
     (failure,) = group_failures([("faults", shape, run)])
     assert find_exemption(failure, "add", NoControls())
@@ -171,7 +173,7 @@ def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) ->
 
 def test_gate_skips_repair_on_versions_where_kick_deletes_database() -> None:
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    bad = next(profile for profile in PROFILES if profile.kube_ovn == "v1.15.9")
-    supported, others = partition_clusters(subject, subject.select_clusters((PROFILES[0], bad)))
-    assert {shape.versions.kube_ovn for shape in supported} == {PROFILES[0].kube_ovn}
+    bad = next(profile for profile in VERSION_PROFILES if profile.kube_ovn == "v1.15.9")
+    supported, others = partition_clusters(subject, subject.select_clusters((VERSION_PROFILES[0], bad)))
+    assert {shape.versions.kube_ovn for shape in supported} == {VERSION_PROFILES[0].kube_ovn}
     assert [(shape.versions, mentions(reason, "v1.15.9", "NODE_IPS")) for shape, reason in others] == [(bad, True)]

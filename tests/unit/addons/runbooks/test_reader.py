@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.addons.runbooks import reader as runbook
-from harness.addons.runbooks.command_table import FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
+from harness.addons.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
 from harness.addons.runbooks.formats.source_file import SourceCommand
 from harness.addons.runbooks.lint import lint
 from harness.addons.runbooks.reader import trace_parts
@@ -536,7 +536,7 @@ def test_truncated_export_is_not_read_as_complete_plan() -> None:
 # -- The command table and inferred clusters --------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("form", FORMS, ids=lambda form: form.example)
+@pytest.mark.parametrize("form", COMMAND_FORMS, ids=lambda form: form.example)
 def test_every_command_table_example_is_recognized(form: CommandForm) -> None:
     (call,) = trace_parts([SourceCommand(1, form.example)], shell=True)
     assert isinstance(call, RunbookCommand)

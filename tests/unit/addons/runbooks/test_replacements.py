@@ -102,7 +102,7 @@ def test_gate_attributes_failure_to_faulty_line(tmp_path):
 def test_mentioned_nodes_are_found_in_variables_and_tables(text, joins, members, target):
     mentioned = MentionedNodes.from_text(text)
     assert " ".join(mentioned.addresses).replace("10.5.0.", "") == members
-    assert mentioned.guess_target_address(joins=joins).replace("10.5.0.", "") == target
+    assert mentioned.guess_target_address(is_joining=joins).replace("10.5.0.", "") == target
 
 
 def test_gate_uses_kube_ovn_version_named_in_document(tmp_path):

@@ -14,7 +14,7 @@ import pytest
 from harness import executors
 from harness.addons.gate import script_campaign as as_is
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.practice import Practice, PracticeResult, prepare
+from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
@@ -54,7 +54,7 @@ def scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     before = signal.signal(
         signal.SIGINT, signal.default_int_handler
     )  # The parent shell may have set SIGINT to be ignored.
-    monkeypatch.setattr(sandbox, "require", lambda: None)
+    monkeypatch.setattr(sandbox, "require_sandbox", lambda: None)
     monkeypatch.setattr(as_is, "run_script", run)
     monkeypatch.setattr(
         os, "cpu_count", lambda: 1
@@ -109,7 +109,7 @@ def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
     cluster = executors.create("sim", ClusterSpec())
     prepare(cluster)
     clock = SandboxClock(cluster)
-    practice = Practice(cluster, clock)
+    practice = PracticeSession(cluster, clock)
     fault = PlannedFault(1, Position.DURING, name, cluster.spec.node_names()[0])
     schedule_fault(cluster, fault, 2.0)
     end_faults(cluster, clock, [fault])

@@ -47,7 +47,7 @@ def test_each_unhealthy_condition_produces_only_its_own_finding(name: str) -> No
     others = {"DRIFT"} if name == "HALFWAY" else set()  # An incomplete change also causes drift.
     assert {check.id for check in checks} == {name, *others}, [check.seen for check in checks]
     for check in (finding for finding in checks if finding.id == name):
-        assert (check.verdict == REFUSED) == BY_ID[name].forbids
+        assert (check.verdict == REFUSED) == BY_ID[name].blocks_plans
         assert check.why
         assert check.todo
         assert check.evidence or name in ("VERSION", "DRIFT", "HALFWAY", "PODS"), "the finding must cite evidence"

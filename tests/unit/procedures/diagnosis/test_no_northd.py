@@ -20,7 +20,7 @@ def test_missing_northd_is_not_reported_if_pod_environment_is_unknown() -> None:
 
 def test_advice_for_missing_northd_transfers_leader_that_fewer_pods_have_in_node_ips() -> None:
     view, _ = POSITIVE_CASES["no-northd"]()
-    (finding,) = majority.no_northd.detect(view)
+    (finding,) = majority.detect_missing_northd.detect(view)
     assert finding.databases == ("sb",)
     assert finding.todo.endswith("ovnsb_db.ctl cluster/failure-test transfer-leadership")
     assert "kube-ovn-control-plane3" in finding.todo, "the advice names the node that must not become the leader"
