@@ -13,6 +13,7 @@ from pathlib import Path
 
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
+from harness.addons.gate.recovery_rules import lint_recovery_commands
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -469,6 +470,8 @@ def lint_script_run(
     change_findings = [
         item for item in _lint_changes(procedure, calm) if item.rule in LATENT_RULES or calm.has_harmed_cluster
     ]
+    if procedure is None:
+        change_findings += lint_recovery_commands(subject.file, calm)
     reported = {rule for rule, _ in source_findings}
     result = [
         *source_findings.values(),

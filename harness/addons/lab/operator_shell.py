@@ -69,7 +69,7 @@ class OperatorShell(ShellHooks):
         for name, text in texts.items():
             self._files.write(f"{HOME}/{name}", text.encode())
         self.clients: dict[str, ShellProgram] = {"kubectl": self._kubectl, "ssh": self._ssh, "timeout": self._timeout}
-        self.clients |= {"helm": self._script, "kubectl-ko": self._script}
+        self.clients |= {"helm": self._script, "kubectl-ko": self._plugin}
         programs = standard_programs(self.clock.sleep, "lab", lambda: self.clock.stamp(self.cluster.kube.now()))
         self.shell = Shell(
             programs | self.clients, ProcessFiles(self._files), {"HOME": "/root"}, _raise_unsupported, watcher=self
@@ -134,6 +134,10 @@ class OperatorShell(ShellHooks):
             return await inner.call(["sh", "-c", text, call.name, *call.words], call.streams, functions=False)
         finally:
             self._in_program = before
+
+    async def _plugin(self, call: ProgramCall) -> int:
+        """Run ``kubectl-ko`` like ``kubectl ko``, so that its changes are attributed to the line that calls it."""
+        return await self._kubectl(replace(call, name="kubectl", words=["ko", *call.words]))
 
     async def _timeout(self, call: ProgramCall) -> int:
         match = re.fullmatch(r"(\d+)([smh]?)", call.words[0])

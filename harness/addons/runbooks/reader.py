@@ -16,6 +16,7 @@ from pathlib import Path
 from harness.addons.cmdline import detect as tools
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks.command_table import (
+    PLUGIN_RESTORE,
     READ_ONLY_VERBS,
     ParsedLine,
     RunbookCommand,
@@ -557,6 +558,8 @@ def _resolve_target_node(
         view.node(target_name),
         [n for n in view.nodes if (n in view.labelled()) is not (section.verb == PlanVerb.ADD)],
     )
+    if not target_name and view.node_ips and any(call["why"] == PLUGIN_RESTORE for call in section.calls):
+        target_node = view.node_at(view.node_ips[0])  # The plugin always restores from this node.
     if lab and candidates and target_node not in candidates:
         return candidates[0 if section.verb in (PlanVerb.ADD, PlanVerb.RECOVER) else -1]
     if target_node is None:

@@ -224,6 +224,8 @@ class CommandTracer(RunbookInterpreter):
         return bool(self.cluster.machines.find_by_name(node) or self.cluster.machines.find_by_address(node))
 
     async def run(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
+        if call.name == "kubectl-ko" and program is self.clients["kubectl-ko"]:  # The rules only know `kubectl ko`.
+            return await self.run(replace(call, name="kubectl", words=["ko", *call.words]), self.clients["kubectl"])
         shell, text = call.shell, decode_placeholders(" ".join(call.words))
         if call.name in ("grep", "egrep", "awk", "sed") or "nodeName=" in text or re.search(r"get nodes? ", text):
             names = _NODE_NAME.findall(text)

@@ -43,11 +43,14 @@ _DATABASE_PATH = (
     r"(?:(?:\S*/)?ovn(?:[ns]b|[*?{$\[])[^\s/]*\.db|(?:\S*/)?ovn[ns]b_db\.?\*"
     r"|/(?:etc|var/lib)/(?:\S+/)?ovn(?:/(?:ovn\S*)?\*(?:\.db)?|/)?)(?![^\s;&|)\],])"
 )
+_DIRECTORY = r"/(?:etc|var/lib)/(?:[\w-]+/)?ovn"
+_OVERWRITE = re.compile(rf"(?:(?<!>)> ?|\bof=|\bcp /dev/null ){_DIRECTORY}/ovn[^\s/]*_db\.db(?![\w.-])")
 _PATTERNS = {
     Effect.REMOVES_MEMBER: re.compile(r"\bcluster/(?:kick|leave)\b|\bko \S+ kick\b"),
     Effect.REMOVES_FILES: re.compile(
         rf"\b(?:rm|unlink|shred|truncate) (?:[^\s;&|]+ )*?{_DATABASE_PATH}|\bmv (?:-\S+ )*{_DATABASE_PATH} \S"
-        rf"|\bfind {_DATABASE_PATH} .*-(?:delete|exec (?:rm|mv))\b|\bko nb restore\b"
+        rf"|\bfind {_DATABASE_PATH} .*-(?:delete|exec (?:rm|mv))\b|\bko nb restore\b|{_OVERWRITE.pattern}"
+        rf"|\bcd {_DIRECTORY}/? ?(?:&&|;) (?:sudo )?rm (?:-\S+ )*(?:\./)?\*(?:\.db)?(?![^\s;&|)])"
     ),
     Effect.STOPS_ALL_MEMBERS: re.compile(
         r"\bscale (?=.*\bovn-central\b).*--replicas[= ]0\b|\bko reload\b"
@@ -128,7 +131,7 @@ def find_changing_commands(path: Path, content: str, arguments: Sequence[str] = 
     program = "".join(interpreter_command(path, content)[:1])
     content = extract_embedded_script(content, path.name) or content
     if program == "make":
-        return [*_scan_makefile(content, arguments)]
+        return [*_scan_makefile(content, arguments, find_called_files(path, content)[1] if path.is_file() else {})]
     if program in ("bash", "sh"):
         called = find_called_files(path, content)[1] if path.is_file() else {}
         return [*_scan_shell_scripts(content, called)]
@@ -158,7 +161,8 @@ def _scan_shell_scripts(content: str, called: Mapping[str, str]) -> Iterator[Cha
             continue
         for node in _walk_commands(grammar.parse(encode_placeholders(text)).root_node, mentions):
             source = grammar.node_source(node)
-            if effects := frozenset() if _PRINTS.match(source) else find_effects(_expand(source, variables)):
+            only_prints = _PRINTS.match(source) and not _overwrites_database(node)
+            if effects := frozenset() if only_prints else find_effects(_expand(source, variables)):
                 lines = range(node.start_point.row + 1, node.end_point.row + 2)
                 yield ChangingCommand(name, lines, " ".join(source.split()), effects, is_shell=True)
 
@@ -173,10 +177,14 @@ def _walk_commands(root: Node, mentions: Mapping[str, int]) -> Iterator[Node]:
             continue
         has_heredoc = any(child.type == "heredoc_redirect" for child in node.children)
         is_remote_script = has_heredoc and body is not None and re.search(r"\b(?:ssh|(?:ba)?sh)\b", _source(body))
-        if node.type == "command" or is_remote_script:
+        if node.type == "command" or is_remote_script or _overwrites_database(node):
             yield node
         else:
             nodes += reversed(node.children)
+
+
+def _overwrites_database(node: Node) -> bool:
+    return any(child.type == "file_redirect" and _OVERWRITE.search(_source(child)) for child in node.children)
 
 
 def _source(node: Node) -> str:
@@ -212,18 +220,34 @@ def _scan_playbook(content: str) -> Iterator[ChangingCommand]:
             yield ChangingCommand("", lines, " ".join(text.split()), effects, is_shell=False)
 
 
-def _scan_makefile(content: str, arguments: Sequence[str]) -> Iterator[ChangingCommand]:
+def _read_makefile(name: str, content: str, unread: dict[str, str]) -> Iterator[tuple[str, range, str]]:
+    """Yield the file, line numbers and text of each logical line. Included files are taken out of ``unread``."""
+    for lines, text in _join_continued_lines(content, "\\"):
+        yield name, lines, text
+        for pattern in text.split()[1:] if re.match(r" *[-s]?include ", text) else ():
+            for included in [other for other in unread if fnmatchcase(other, pattern.removeprefix("./"))]:
+                yield from _read_makefile(included, unread.pop(included, ""), unread)
+
+
+def _scan_makefile(content: str, arguments: Sequence[str], called: Mapping[str, str]) -> Iterator[ChangingCommand]:
+    logical_lines = list(_read_makefile("", content, dict(called)))
+    content = "\n".join(text for _, _, text in logical_lines)
     variables, targets = _find_variables(content), list[str]()
-    needs, recipes = dict[str, list[str]](), list[tuple[list[str], range, str]]()
-    for lines, written in _join_continued_lines(content, "\\"):
+    needs, recipes = dict[str, list[str]](), list[tuple[list[str], str, range, str]]()
+    for file, lines, written in logical_lines:
         text = _expand(written, variables)
         if written.startswith("\t"):
-            recipes.append((targets, lines, written))
+            recipes.append((targets, file, lines, written))
             for target in targets if re.search(r"\$[({]MAKE\b|\bmake ", text) else ():
                 needs[target] += text.split()
+            for target in targets:
+                needs[target] += [f".{name}" for name in re.findall(r"\$[({](?:call +)?([\w-]+)", written)]
+        elif macro := re.match(r"define +([\w-]+)", written):
+            targets = [f".{macro[1]}"]  # A macro runs if a selected recipe uses it, like a prerequisite.
+            needs.setdefault(targets[0], [])
         elif rule := _MAKE_RULE.match(text):
             targets, (prerequisites, _, recipe) = rule[1].split(), rule[2].partition(";")
-            recipes.append((targets, lines, recipe))
+            recipes.append((targets, file, lines, recipe))
             for target in targets:
                 needs.setdefault(target, []).extend(prerequisites.split())
     goals = [word for word in arguments if not word.startswith("-") and "=" not in word]
@@ -237,9 +261,11 @@ def _scan_makefile(content: str, arguments: Sequence[str]) -> Iterator[ChangingC
         for target in (target for target in matches if target in needs and target not in selected):
             selected.add(target)
             pending += needs[target]
-    for owners, lines, recipe in recipes:
+    for owners, file, lines, recipe in recipes:
         is_selected = bool(selected.intersection(owners))
         commands = (part for part in re.split(r";|&&|\|\|", _expand(recipe, variables)) if not _PRINTS.match(part))
         effects = frozenset(effect for command in commands for effect in find_effects(command))
         if effects and (is_selected or not goals):
-            yield ChangingCommand("", lines, " ".join(recipe.split()), effects, is_shell=False, is_selected=is_selected)
+            yield ChangingCommand(
+                file, lines, " ".join(recipe.split()), effects, is_shell=False, is_selected=is_selected
+            )

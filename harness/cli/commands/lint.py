@@ -162,7 +162,7 @@ def _read_or_run(
 
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
         try:
-            base = build_lab_spec(context, source)
+            base = build_lab_spec(context, source, is_input_described=True)
             if primary:
                 base = _minimal_lab(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
             others = () if _is_release_known(source, base) else (TODAY,)

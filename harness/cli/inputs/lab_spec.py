@@ -10,13 +10,16 @@ from click.core import ParameterSource
 from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.output import print_message
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.util.tagged_text import has_tag
 
 
-def build_lab_spec(context: click.Context, source: ClusterSource) -> ClusterSpec:
+def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_described: bool = False) -> ClusterSpec:
     """Return the requested lab. If files are given, the lab copies their cluster, and its assumptions are printed.
 
+    If ``is_input_described`` is set, the caller has already printed the assumptions about the input itself.
     Raise :class:`BadInput` for invalid files and for options that have no effect.
     """
     if not source.files:
@@ -34,7 +37,8 @@ def build_lab_spec(context: click.Context, source: ClusterSource) -> ClusterSpec
         cluster, spec=replace(cluster.spec, begin=tuple(dict.fromkeys((*initial_faults, *source.initial_faults()))))
     )
     for assumption in cluster.assumptions:
-        print_message(f"assumed: {assumption}")
+        if not (is_input_described and has_tag(assumption, ProblemKind.NOT_QUERIED)):
+            print_message(f"assumed: {assumption}")
     if cluster.spec.down:
         print_message(f"note: nodes that are down in the input start powered off: {', '.join(cluster.spec.down)}")
     if initial_faults:
