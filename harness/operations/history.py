@@ -8,7 +8,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
+from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, Pod, run_record
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
@@ -71,11 +71,21 @@ def inspect_cluster(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str
     return with_backups(_with_logs(executor, view), connection.read_lock(executor)[1]), files
 
 
+def _find_crashed_pods(view: ClusterView) -> list[Pod]:
+    """Return the ovn-central pods whose logs may explain an outage. Return none if both databases have a leader."""
+    if all(view.leader(database) is not None for database in DATABASES):
+        return []
+    return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.restarts and not pod.ready]
+
+
+def find_unread_logs(view: ClusterView) -> list[str]:
+    """Return the names of the crashed pods whose logs :func:`inspect_cluster` failed to read."""
+    return [pod.name for pod in _find_crashed_pods(view) if pod.node not in {log.node for log in view.logs}]
+
+
 def _with_logs(executor: KubernetesExecutor, view: ClusterView) -> ClusterView:
     """Add the logs of the crashed ovn-central containers to ``view`` if a database has no leader."""
-    if all(view.leader(database) is not None for database in DATABASES):
-        return view
-    crashed = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.restarts and not pod.ready)
+    crashed = _find_crashed_pods(view)
     replies = ((str(pod.node), executor.previous_log(pod.name, LOG_LINES)) for pod in crashed)
     return replace(view, logs=tuple(PodLog(node, find_start_failures(log.text)) for node, log in replies if log.ok))
 

@@ -16,7 +16,7 @@ from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, display_name, reject_saved_plan
 from harness.cli.options.values import selected_versions
 from harness.cli.output import print_message
-from harness.cluster import ClusterView, Fact, NodeFiles, Remark
+from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
 from harness.cluster.addresses import is_ip
 from harness.errors import BadInput, parsing_file
 from harness.operations import connection
@@ -24,6 +24,11 @@ from harness.report.status import IncompleteChange
 
 STALE_AFTER_HOURS = 2
 """The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""
+FILES_NOT_VERIFIED = "the members' database files are intact (not verified; ovnswap check and apply verify them)"
+"""The assumption of a live status report. A server keeps running from memory after its file is damaged."""
+LOGS_NOT_READ = (
+    "failed to read the logs of {}, which may show the cause (this needs the role ovnswap-logs in ci/rbac.yaml)"
+)
 
 _KUBERNETES_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
@@ -58,6 +63,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
         return read(source, partly=partly, whole=whole)
     if source.is_cluster:
         from harness.operations.history import (  # Imported lazily because it loads the runner.
+            find_unread_logs,
             inspect_cluster,
             unfinished_change,
         )
@@ -66,9 +72,13 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             view, files = inspect_cluster(executor)
             if not partly:  # Reading every file is too expensive for a status report, which may be polled.
                 view = executor.verify_files(view)
+            is_running = all(view.leader(database) is not None for database in DATABASES)
+            assumptions = (FILES_NOT_VERIFIED,) if partly and is_running else ()
             check_names(view)
             change = unfinished_change(executor, view)
-            return ClusterSnapshot(view, connection.describe_cluster(executor), files, change=change)
+            notes = (LOGS_NOT_READ.format(", ".join(pods)),) if (pods := find_unread_logs(view)) else ()
+            description = connection.describe_cluster(executor)
+            return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
     from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
 
     with labs.open_lab(source) as lab:
