@@ -143,6 +143,9 @@ def _run_state(
             f"{type(error).__name__}: {error} ({Path(where.filename).name}:{where.lineno})",
         )
         outcome.events += traceback.format_exc().splitlines()[-12:]
+    # Check this now, because Kube-OVN may still bootstrap empty databases, to which the client then writes.
+    if outcome.kind == "no-copy" and all(rows_on_disk(environment, database) for database in DATABASES):
+        outcome.damage.append("status advised bootstrapping empty databases, although copies of both exist")
     lab.watches.clear()
     duration = lab.now() - started_at
     lab.sleep(SETTLE_SECONDS if environment.problems() else 30.0)
@@ -215,8 +218,6 @@ def evaluate_result(
         ]
         if not other_clusters and (missing := late - rows):
             outcome.damage.append(f"{database}: {len(missing)} rows that were acknowledged during the run are lost")
-    if outcome.kind == "no-copy" and all(rows_on_disk(environment, database) for database in DATABASES):
-        outcome.damage.append("status advised bootstrapping empty databases, although copies of both exist")
     removed = {
         name
         for db in DATABASES
