@@ -39,7 +39,9 @@ class PodLog:
 # The redaction in collect.sh keeps these phrases, so update both lists together.
 _PHRASES = {
     FailureCause.DISK_FULL: re.compile(r"No space left on device|Disk quota exceeded"),
-    FailureCause.TLS_MISSING: re.compile(r"failed to load client certificates|must be configured to use SSL"),
+    FailureCause.TLS_MISSING: re.compile(
+        r"failed to load client certificates|must be configured to use SSL|SSL_use_\w+_file: .*No such file"
+    ),
     FailureCause.ADDRESS_NOT_LISTED: re.compile(r"not in env NODE_IPS"),
     FailureCause.DAMAGED_FILE: re.compile(
         r"syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|"

@@ -122,7 +122,8 @@ def database_rows(found: StatusReport) -> Rows:
         term, lag = ("-" if value is None else str(value) for value in (row.term, row.lag))
         counts = str(row.voters), str(row.alive), str(row.quorum)
         tolerates = format_margin(row.tolerates) if row.leader or row.alive < row.quorum else "NO LEADER"
-        tolerates = tolerates if row.term is not None else "unknown"
+        if row.term is None:  # No server has reported the membership.
+            counts, tolerates = ("-", "-", "-"), "unknown"
         if not row.leader and any(check.id == EXEC_FAILED for check in found.findings):
             leader, counts, tolerates = "unknown", ("-", "-", "-"), "unknown"
         rows.append((row.name, row.cluster_id, term, leader, *counts, tolerates, lag))

@@ -17,8 +17,9 @@ _SUBCOMMANDS = (
 """The subcommands of ovnswap. They distinguish a command from a sentence such as "ovnswap cannot read the file"."""
 
 _COMMAND = re.compile(
+    r"\bfor \w+ in [^;]+; do [^;]+; done\b|"
     rf"`[^`]+`|\b(?:kubectl|ovnswap(?= (?:-|(?:{_SUBCOMMANDS})\b))|ovn-appctl|ovsdb-tool) .+?"
-    r"(?=; |, |\.? \(|\. |\)(?:$|[ ;,.])|\.?$)"
+    r"(?=; |, |\.? \(|\. |\)(?:$|[ ;,.]|: for )|\.?$)"
 )
 """Matches a command within a sentence, which must not be split across lines."""
 _PROSE = re.compile(r"(?:warning  |problem  |warn |ok   |NO   )|([A-Za-z ]{1,10}: +)?(?!.*  )\S")

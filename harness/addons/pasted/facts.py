@@ -28,11 +28,12 @@ from harness.addons.pasted.transcript import (
     parse_command,
     split_sections,
 )
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, join_list
 from harness.cluster.raft_status import classify_error
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput, Refused
+from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.terminal_text import plain
 
 T = TypeVar("T")
@@ -174,9 +175,10 @@ def _read_outage_facts(
     """Record container logs and the output of node-files.sh. Return the part of ``section`` that is left to read."""
     if section.command == node_files.HEADING:
         report, rest = node_files.parse_node_report(section)
-        facts.node_reports.append(report)
+        facts.node_reports += [report, *node_files.find_failed_logins(rest)]
         return rest, ParsedCommand()
     if node_files.is_script_invocation(section.command):
+        facts.node_reports += node_files.find_failed_logins(section)
         return replace(section, command=""), ParsedCommand()
     if (collected := outage_facts.split_collected_log(section)) is not None:
         log, rest = collected
@@ -291,6 +293,7 @@ def _find_server_error(text: Text) -> tuple[InputLocation, str]:
 
 MAX_SHOWN_ADDRESSES = 3
 """The maximum number of addresses that an error message shows for each cluster."""
+_POD_LISTING = "the pod listing"
 
 
 class _CommandOutput(NamedTuple):
@@ -324,11 +327,20 @@ def check_one_cluster(texts: Iterable[PastedFacts]) -> None:
                     f"the input is from two different clusters: {_describe_output(other[0])}, "
                     f"but {_describe_output(group[0])} at {group[0].source}",
                     why="the two parts have no address, ID or name in common",
-                    todo=(
-                        "pass input from a single cluster. If it is the same cluster, add the output of: "
-                        "kubectl get node -o wide; kubectl -n kube-system get pod -o wide"
-                    ),
+                    todo="pass input from a single cluster. If it is the same cluster, add the output of: "
+                    + _suggest_linking_commands(group, other),
                 )
+
+
+def _suggest_linking_commands(*groups: Sequence[_CommandOutput]) -> str:
+    """Return the commands whose output would show that ``groups`` describe the same cluster."""
+    with_status = [group for group in groups if any(part.what.endswith("status") for part in group)]
+    if len(with_status) == 1 and any(
+        part.what == _POD_LISTING for group in groups if group not in with_status for part in group
+    ):
+        # Raft may use a second network, or the addresses may have changed. This command also prints the pod names.
+        return query_all_statuses(Database.NB, "kube-system")
+    return "kubectl get node -o wide; kubectl -n kube-system get pod -o wide"
 
 
 def _outputs(facts: PastedFacts) -> Iterator[_CommandOutput]:
@@ -339,7 +351,7 @@ def _outputs(facts: PastedFacts) -> Iterator[_CommandOutput]:
             yield _CommandOutput(answer.source, f"the {answer.database} status", frozenset(marks - {""}))
     for pods in facts.pods:
         named = {name for row in pods.rows for name in (row.pod.name, row.pod.node, row.pod.address) if name}
-        yield _CommandOutput(pods.source, "the pod listing", frozenset(named))
+        yield _CommandOutput(pods.source, _POD_LISTING, frozenset(named))
     for nodes in facts.nodes:
         if nodes.is_all and "|" not in nodes.source.command:
             named = {name for row in nodes.rows for name in (row.node.name, row.node.address, *row.addresses) if name}

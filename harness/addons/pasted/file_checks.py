@@ -8,12 +8,12 @@ from typing import NamedTuple
 
 from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.server_reports import NodeResolver
-from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
+from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import Database, Report
 from harness.cluster.file_check import reports_damage, with_file_damage
 from harness.cluster.symptoms import Symptom, SymptomKind
 
-_FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*ovn/|\./)?ovn([ns]b)_db\.db(?![\w.-])")
+_FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*(?:kube-?)?ovn(?:-db|-data)?/|\./)?ovn([ns]b)_db\.db(?![\w.-])")
 """A file that a server uses. Renamed files and copies in other directories do not match."""
 _LOG = re.compile(r"\|(?:EMER|ERR|WARN|INFO)\||\.go:\d+\]|^ *\* |^detected |^ovn db file ", re.MULTILINE)
 """A line of a pod's log. The start script also runs ovsdb-tool, and then replaces a file that is rejected."""
@@ -42,8 +42,7 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
         "ovsdb-tool: " not in section.text or _LOG_READERS.search(section.command) or _LOG.search(section.text)
     ):
         return
-    # A loop runs on several nodes, so its output cannot be attributed to one of them.
-    is_single = runs_tool and re.search(r"\b(?:for|while|xargs|ansible|pdsh|pssh)\b", section.command) is None
+    is_single = runs_tool and not is_loop(section.command)
     place = (command.pod, "" if command.pod else command.host) if is_single else ("", "")
     named = list(dict.fromkeys(_FILE.findall(section.command))) if runs_tool else []
     lines = [(section.source(number), line.strip()) for number, line in section.lines() if line.strip()]

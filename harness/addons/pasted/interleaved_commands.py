@@ -44,6 +44,7 @@ _HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":",
 """A marker of a pod description. Its commands belong to containers, and were not run by the user."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
 """A table row for a pod other than ovn-central."""
+_POD_HEADER = re.compile(r"\s*(?:NAMESPACE +)?NAME +READY +STATUS +RESTARTS [A-Z -]*$")
 _CRASHES = re.compile(
     r"\s*(?:\S+\s+)?(?:pod/)?(?:kube-ovn-controller|ovs-ovn|etcd|kube-(?:apiserver|scheduler|controller-manager))-\S+"
     r"\s+\d+/\d+\s+\S*BackOff\b"
@@ -130,6 +131,7 @@ def find_fault_lines(section: CommandSection, pod: str, understood: Collection[i
         elif (
             number not in understood
             and _OTHER_POD.match(line) is None
+            and _POD_HEADER.match(line) is None
             and not is_known_log_line(line)
             and HINT.search(line)
         ):
@@ -206,7 +208,8 @@ SEVERE_ERROR = re.compile(
     r"^inactive$|^/dev/(?!loop|sr)\S+ .* (?:100|9[89])% |Kubelet stopped posting|Pressure +True\b|"
     r"NodeHas(?!No)\w+Pressure|"
     r"^Taints: +node.kubernetes.io/|\(Unauthorized\)|^ovn-[ns]b +<none>|\bkube-ovn\b.* (?:pending-\w+|failed) |"
-    r"certificate has expired|^[ns]b db status *$|closed by remote host|^kube_ovn_db_status\b.* 0$"
+    r"certificate has expired|^[ns]b db status *$|closed by remote host|^kube_ovn_db_status\b.* 0$|"
+    r"\bovsdb-tool: \S+: record \d+ (?!truncates log from|shows that)"
 )
 """Program output that may indicate a cluster fault, regardless of which object it names."""
 TRANSIENT_ERROR = re.compile(

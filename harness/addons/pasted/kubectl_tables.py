@@ -61,7 +61,7 @@ _READY = re.compile(r"\s+[0-9]{1,4}/")
 _READY_BELOW = re.compile(r"\s*[0-9]{0,4}/[0-9]")
 _TRUNCATED_READY = re.compile(r"\s*(?:[0-9]{1,4})?\s*")
 _UNITS = {"y": 365 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
-_LEADER_LABELS = ("ovn-nb-leader", "ovn-sb-leader")
+LEADER_LABELS = ("ovn-nb-leader", "ovn-sb-leader")
 _PENDING = ("Pending", "ContainerCreating", "PodInitializing", "SchedulingGated")
 _TERMINATED = (
     *("Failed", "Evicted", "UnexpectedAdmissionError", "NodeAffinity", "OutOfcpu", "OutOfmemory", "OutOfpods"),
@@ -77,7 +77,7 @@ def pod_rows(section: CommandSection) -> Iterator[PodRow]:
     """Yield the ovn-central pods in ``section``. Raise :class:`harness.errors.BadInput` for an invalid row."""
     if "ovn-central-" not in section.text:
         return
-    lines = section.text.split("\n")
+    lines = list(_fold_label_columns(section.text.split("\n")))
     # If the header has columns after NODE, a row that ends at NODE is truncated.
     wide = any("NOMINATED NODE" in line and "RESTARTS" in line for line in lines)
     names, named = set(), []
@@ -103,6 +103,20 @@ def pod_rows(section: CommandSection) -> Iterator[PodRow]:
     for pod, source in named if names else ():
         if pod not in names:
             raise source.input_error(_INCOMPLETE_POD_ROW.format(pod), todo=_ALL_PODS)
+
+
+def _fold_label_columns(lines: list[str]) -> Iterator[str]:
+    """Rewrite the leader columns of ``kubectl get -L`` as the single column that ``--show-labels`` prints."""
+    keys: list[str] = []
+    for line in lines:
+        if "RESTARTS" in line:
+            keys = [word.lower() for word in line.split() if word.endswith("-LEADER")]
+        words = line.split() if keys and _MENTION.search(line) else []
+        values = list(takewhile(lambda word: word in ("true", "false"), reversed(words)))[::-1]
+        # If a cell is empty, the remaining values cannot be matched to their columns.
+        pairs = zip(keys, values, strict=True) if len(keys) == len(values) else ()
+        labels = ",".join(f"{key}={value}" for key, value in pairs)
+        yield "   ".join([*words[: -len(values)], labels]).rstrip() if values else line
 
 
 _INCOMPLETE_POD_ROW = "incomplete pod row {!r}: expected the columns NAME READY STATUS RESTARTS AGE IP NODE"
@@ -162,7 +176,7 @@ def _pod_row(match: re.Match[str], source: InputLocation, namespace: str) -> Pod
     since = (parse_age(match["ago"]) if match["ago"] else None) if restarts else age
     phase = "Unknown" if status == "Unknown" else "Failed" if status in _TERMINATED else "Running"
     shown = dict(item.split("=", 1) for item in (match["labels"] or "").split(",") if "=" in item)
-    leader_labels = {key: shown[key] for key in _LEADER_LABELS if shown.get(key) in ("true", "false")}
+    leader_labels = {key: shown[key] for key in LEADER_LABELS if shown.get(key) in ("true", "false")}
     pod = Pod(
         name=match["name"],
         app=CENTRAL,

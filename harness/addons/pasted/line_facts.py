@@ -126,6 +126,12 @@ class Releases:
 # -- files -----------------------------------------------------------------------------------------------------------
 
 _LONG = re.compile(r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+[0-9,]+\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)")
+_LIST_OPTIONS = r"(?: -[1AabhlnrSt]+| --[\w=-]+)*"
+_LIST_COMMAND = re.compile(
+    rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?(?:sudo )?l[sl]{_LIST_OPTIONS}"""
+    rf""" (?P<directory>(?:/[\w.-]+)*/[\w-]+)/?{_LIST_OPTIONS}['"]?(?: 2>&1)?"""
+)
+"""A command that lists a whole directory. A file name, a glob or a pipe would make the other files appear absent."""
 _ABSENT = re.compile(r"ls: .*No such file or directory")
 
 
@@ -142,11 +148,9 @@ class DirectoryListing:
 
 def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> DirectoryListing | None:
     """Parse the output of ``ls`` for a database directory. Return None for any other command."""
-    words = (*(() if told.pod or told.program == "ssh" else (told.program,)), *told.words)
-    if not words or words[0] not in ("ls", "ll"):
-        return None
-    directory = next((word.rstrip("/") for word in words[1:] if word.startswith("/")), "")
-    if "ovn" not in directory:
+    match = _LIST_COMMAND.fullmatch(section.command)
+    directory = match["directory"] if match is not None and (told.pod or not match["exec"]) else ""
+    if "ovn" not in directory or directory.startswith(("/var/log/", "/var/run/", "/run/")):
         return None
     lines = [line.strip() for _, line in section.lines() if line.strip()]
     if not any(_ABSENT.match(line) for line in lines) and any(line.startswith("ls: ") for line in lines):

@@ -73,6 +73,23 @@ def select_listings(listings: Sequence[Listing[Row]], what: str, todo: str) -> t
 _FILTER = re.compile(r" (?:-l|--selector)|\|\s*(?:e?grep|head|tail)\b")
 
 
+def mark_filtered_pod_listings(listings: Sequence[Listing[PodRow]]) -> list[Listing[PodRow]]:
+    """Mark the listings that select only some ovn-central pods as partial, provided that another one is complete."""
+    marked = [replace(listing, is_all=False) if _selects_some_pods(listing) else listing for listing in listings]
+    return marked if any(listing.is_all for listing in marked) else list(listings)
+
+
+def _selects_some_pods(listing: Listing[PodRow]) -> bool:
+    """Return whether the command filters by leader label, node, address, pod or state. ``grep central`` does not."""
+    command, _, filters = listing.source.command.partition("|")
+    values = {value for row in listing.rows for value in (row.pod.name, row.pod.node, row.pod.address, row.pod.reason)}
+    return bool(
+        "-leader=" in command
+        or re.search(r"\be?grep +-\w*v", filters)
+        or ("grep" in filters and values.intersection(re.findall(r"[\w.:-]+", filters)))
+    )
+
+
 def merge_node_listings(listings: Sequence[Listing[NodeRow]], changes: Sequence[InputLocation]) -> tuple[NodeRow, ...]:
     """Return the current row of each node. A listing with fewer rows or columns does not erase a wider one.
 

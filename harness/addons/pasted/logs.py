@@ -92,7 +92,7 @@ _MEANINGS = (
 """Log phrases with their meaning and finding ID, with the most informative first."""
 _LOGGED = re.compile(
     r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
-    r"^(?:ovn db file|conflicting live|failed to get live) "
+    r"^(?:ovn db file|conflicting live|failed to get live) |^Unreasonably long \d+ms |SSL routines:"
 )
 
 _PHRASES = (re.escape(phrase) for phrases, _, _ in _MEANINGS for phrase in phrases)

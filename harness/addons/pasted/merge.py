@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.addons.pasted import server_reports as members
@@ -20,9 +20,16 @@ from harness.addons.pasted.installation import (
 )
 from harness.addons.pasted.interleaved_commands import InterleavedLine
 from harness.addons.pasted.kubectl_tables import NODES_COMMAND, NodeRow, PodRow, pods_command
-from harness.addons.pasted.listings import fill_missing_columns, merge_node_listings, merge_rows, select_listings
+from harness.addons.pasted.leader_labels import merge_leader_labels
+from harness.addons.pasted.listings import (
+    fill_missing_columns,
+    mark_filtered_pod_listings,
+    merge_node_listings,
+    merge_rows,
+    select_listings,
+)
 from harness.addons.pasted.node_files import combine_files
-from harness.addons.pasted.outage_facts import report_stopped_containers
+from harness.addons.pasted.outage_facts import report_stopped_containers, resolve_pod_logs
 from harness.addons.pasted.second_network import describe_second_network, find_second_network
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.staleness import classify_remarks
@@ -89,6 +96,9 @@ def merge_facts(
     reports = _reports(found, place, () if second_network else listed, all_nodes, None if partly else len(hosts), where)
     reports, symptoms = apply_file_checks(reports, found.file_checks, found.answers, place)
     symptoms += [*second_network, *resolve_symptoms(found.symptoms, found.answers, place)]
+    logs = list(resolve_pod_logs(found.pod_logs, place))
+    if reports and all(report.status is None for report in reports):
+        found = _without_lines(found, {source for log, _ in logs for source in log.sources})
     order = addresses
     # An empty tuple means that NODE_IPS is known to be empty.
     if not order and () not in [item for _, item in found.node_ips[-1:]]:
@@ -138,11 +148,7 @@ def merge_facts(
         versions=Versions(found.releases.kubernetes or release, inferred.release, found.releases.ovs),
         unknown=frozenset(fact for fact in Fact if not known.get(fact)),
         remarks=remarks.remarks,
-        logs=tuple(
-            PodLog(place.by_pod.get(log.pod, ""), log.failures)
-            for log in found.pod_logs
-            if not log.pod or log.pod in place.by_pod
-        ),
+        logs=tuple(PodLog(node, log.failures) for log, node in logs),
         from_input=True,
         symptoms=tuple(symptoms),
     )
@@ -150,6 +156,15 @@ def merge_facts(
     files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
     unread = _unused_input(view, found, inferred, without_address, remarks.earlier)
     return KnownCluster(view, tuple(_describe_assumptions(view, found)), files or None, tuple(unread))
+
+
+def _without_lines(facts: PastedFacts, sources: Collection[InputLocation]) -> PastedFacts:
+    """Return ``facts`` without remarks about the lines at ``sources``, which a finding reports as an outage's cause."""
+    return replace(
+        facts,
+        troubles=[item for item in facts.troubles if item.source not in sources],
+        logs=[item for item in facts.logs if item.source not in sources],
+    )
 
 
 # -- namespace and pods ----------------------------------------------------------------------------------------------
@@ -187,8 +202,10 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
     wide = {row.pod.name: row for listing in in_namespace for row in listing.rows if row.whole}
     rows = tuple(
         fill_missing_columns(row, wide.get(row.pod.name, row))
-        for row in merge_rows(select_listings(in_namespace, "pod listing", todo))
+        for row in merge_rows(select_listings(mark_filtered_pod_listings(in_namespace), "pod listing", todo))
     )
+    if not facts.changes:  # A change may have moved the labels since an earlier listing.
+        rows = merge_leader_labels(rows, in_namespace)
     incomplete = next((row for row in rows if not row.whole and row.pod.active), None)
     if incomplete is not None and (wide or not partly):
         raise incomplete.source.input_error(

@@ -19,11 +19,17 @@ _INVOCATION = re.compile(
     r"(?: >> ?[\w./-]+)?"
     r"|for n in [\w. -]+; do ovnswap collect --node-files \| ssh \$n sudo sh -s [\w./-]+; done(?: >> ?[\w./-]+)?"
 )
+_SSH_ERROR = re.compile(
+    r"ssh: (?:connect to host|Could not resolve hostname) (\S+?):? .*|[\w.-]+@(\S+): Permission denied \(.*"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeReport:
-    """One run of the script. ``files.node`` is empty, because only the cluster view can identify the node."""
+    """One run of the script. ``files.node`` is empty, because only the cluster view can identify the node.
+
+    ``directory`` is "" if ssh failed, so that the script did not run.
+    """
 
     source: InputLocation
     hostname: str
@@ -62,6 +68,14 @@ def parse_node_report(section: CommandSection) -> tuple[NodeReport, CommandSecti
     return report, replace(section, command="", line=section.line + text.count("\n") + 1, text=rest)
 
 
+def find_failed_logins(section: CommandSection) -> Iterator[NodeReport]:
+    """Yield a report for each node that ssh could not reach, so that ovnswap does not ask for its files again."""
+    for number, line in section.lines():
+        if (match := _SSH_ERROR.search(line)) is not None:
+            host = match[1] or match[2]
+            yield NodeReport(section.source(number), host, (host,), "", _unread_directory(match[0].strip()))
+
+
 def _unread_directory(error: str) -> NodeFiles:
     return NodeFiles("", None, problems=(FileProblem("", FileState.UNREAD, error),))
 
@@ -72,6 +86,10 @@ def combine_files(
     """Return the files of each node. The script's output takes precedence over a directory listing."""
     files = {node: replace(listed, problems=tuple(_find_unread(view, listed))) for node, listed in listings.items()}
     for report in reports:
+        if not report.directory:
+            for name in (item.name for item in view.nodes if report.hostname in (item.name, item.address)):
+                files.setdefault(name, replace(report.files, node=name))
+            continue
         node, described = _identify_node(view, report), report.files
         if view.knows(Fact.DIRECTORY) and report.directory.rstrip("/") != view.directory.rstrip("/"):
             described = _unread_directory(f"node-files.sh read {report.directory} instead of {view.directory}")

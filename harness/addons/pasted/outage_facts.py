@@ -7,20 +7,33 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from harness.addons.pasted.transcript import CommandSection, ParsedCommand
+from harness.addons.pasted.server_reports import NodeResolver
+from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import CENTRAL, DATABASES, Pod, Report
 from harness.cluster.start_failure import StartFailure, find_start_failures
 
 _COLLECTED_LINES = re.compile(r"(?:log: ?.*(?:\n|\Z))+")
 _NO_CONTAINER = ("CrashLoopBackOff", "Error", "Completed", "OOMKilled", "RunContainerError", "CreateContainerError")
 """The pod statuses that show that the container has exited or could not be started."""
+_LOG_COMMAND = re.compile(r"\b(?:logs|stern)\b")
+_LOG_FILE = re.compile(r"ovsdb-server-[^\s/]*\.log|/var/log/(?:pods|containers)/\S*ovn-central")
+_RUNTIME_LOG_COMMAND = re.compile(r"\b(?:crictl|docker|nerdctl) .*?\blogs\b")
+_POD_PREFIX = re.compile(r"(?:\[pod/|(?:[\w-]+ )?)(ovn-central-[a-z0-9-]+)[/ ]ovn-central\]? ")
+"""The start of a line from ``kubectl logs --prefix`` or from stern."""
+_POD_HEADING = re.compile(r"(?:Found \d+ pods, using |[ =#*>-]*)(?:pod/)?(ovn-central-[a-z0-9-]*[a-z0-9])[ =#*<:-]*")
+"""A line that names the pod whose log follows."""
 
 
 class PastedLog(NamedTuple):
-    """The failures in a log of ``pod``, which is "" if the command does not name an ovn-central pod."""
+    """The failures in a log of ``pod``, which is "" if the input does not name an ovn-central pod.
+
+    ``host`` is the machine on which the log was read, and ``sources`` has the locations of the lines with failures.
+    """
 
     pod: str
     failures: tuple[StartFailure, ...]
+    host: str = ""
+    sources: tuple[InputLocation, ...] = ()
 
 
 def split_collected_log(section: CommandSection) -> tuple[CommandSection, CommandSection] | None:
@@ -35,14 +48,39 @@ def split_collected_log(section: CommandSection) -> tuple[CommandSection, Comman
 
 
 def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[PastedLog]:
-    """Yield the log in ``section``. An empty log counts too, so that ovnswap does not ask for it again."""
-    is_log_command = "logs" in command.words
-    if is_log_command and command.pod:
-        yield PastedLog(command.pod, find_start_failures(section.text))
-    elif not section.command or (is_log_command and CENTRAL in section.command):
-        failures = find_start_failures(section.text)
-        if failures or is_log_command:
-            yield PastedLog("", failures)
+    """Yield one log for each ovn-central pod in ``section``.
+
+    A container log without failures counts too, so that ovnswap does not ask for it again.
+    """
+    is_container_log = _LOG_COMMAND.search(section.command) is not None and CENTRAL in section.command
+    is_other_log = _LOG_FILE.search(section.command) or _RUNTIME_LOG_COMMAND.search(section.command)
+    if section.command and not (is_container_log or is_other_log):
+        return
+    current = "" if is_loop(section.command) else command.pod
+    lines: dict[str, list[tuple[int, str]]] = {}
+    for number, line in section.lines():
+        if (heading := _POD_HEADING.fullmatch(line)) is not None:
+            current = heading[1]
+            lines.setdefault(current, [])
+        elif (prefix := _POD_PREFIX.match(line)) is not None:
+            lines.setdefault(prefix[1], []).append((number, line[prefix.end() :]))
+        elif line.strip():
+            lines.setdefault(current, []).append((number, line))
+    for pod, own in (lines or {current: []}).items():
+        failed = [(number, line) for number, line in own if find_start_failures(line)]
+        # An unnamed log stands for every pod, so stray lines next to named logs must not count as one.
+        if failed or (is_container_log and (pod or len(lines) < 2)):
+            failures = find_start_failures("\n".join(line for _, line in failed))
+            host = command.host if is_other_log and not is_loop(section.command) else ""
+            yield PastedLog(pod, failures, host, tuple(section.source(number) for number, _ in failed))
+
+
+def resolve_pod_logs(logs: Iterable[PastedLog], place: NodeResolver) -> Iterator[tuple[PastedLog, str]]:
+    """Yield each log with its node, or with "" if that is unknown. Skip old pods and nodes without ovn-central."""
+    for log in logs:
+        node = place.by_pod.get(log.pod) if log.pod else place.by_address.get(log.host, "")
+        if node is not None and (not node or node in place.by_pod.values()):
+            yield log, node
 
 
 def has_no_container(section: CommandSection, command: ParsedCommand) -> bool:

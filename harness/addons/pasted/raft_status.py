@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from harness.addons.pasted.command_effects import mentioned_databases
 from harness.addons.pasted.line_prefixes import strip_line_prefixes
-from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, parse_command
+from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop, parse_command
 from harness.cluster import DATABASES, Database, MemberStatus
 from harness.cluster.raft_status import (
     ErrorKind,
@@ -34,8 +34,8 @@ _NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database
 _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
 _CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
 """A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
-_HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb)")
-"""The heading above each server's response (harness.procedures.steps.command_lines.every_status)."""
+_HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*)(?: (?P<database>nb|sb))?")
+"""The heading above each server's response in a loop, as in harness.procedures.steps.command_lines.every_status."""
 MAX_WRAPPED_ROWS = 6
 """The maximum number of terminal rows for one wrapped status line."""
 MIN_TERMINAL_WIDTH = 54
@@ -128,15 +128,19 @@ def parse_responses(section: CommandSection) -> Iterator[StatusResponse | Storag
     lines = [
         NumberedLine(number, strip_line_prefixes(line, _is_known), len(line) >= widest - 1) for number, line in raw
     ]
-    position = 0
+    position, has_loop = 0, is_loop(section.command)
+    command = replace(command, pod="") if has_loop else command
     while position < len(lines):
         number, line, _ = lines[position]
+        if has_loop and (heading := _HEADING.fullmatch(line)) is not None:
+            command = replace(command, pod=heading["name"])
         after = next((following.text for following in lines[position + 1 : position + 4] if following.text), "")
         # Other objects also have a Name: line.
         if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):
             end = _end(lines, position)
             first, block = _block(lines, position, end)
             yield _parse_response(section.source(first), block, command, lines[end - 1].number)
+            command = replace(command, pod="") if has_loop else command
             position = end
             continue
         if line.startswith(_HEADLESS):
@@ -279,16 +283,18 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
 
 
 def _named_errors(section: CommandSection) -> Iterator[StatusResponse]:
-    heading = None
+    heading, queried = None, mentioned_databases(section.command)
+    # A heading without a database is valid only in a loop that queries the status of one database.
+    default = min(queried) if is_loop(section.command) and "/status" in section.command and len(queried) == 1 else ""
     for number, raw in section.lines():
         line = strip_line_prefixes(raw, lambda candidate: _HEADING.fullmatch(candidate) is not None)
         if (match := _HEADING.fullmatch(line)) is not None:
-            heading = match
+            heading = match if match["database"] or default else None
         # Skip the warning that ovn-appctl logs before its error, and kubectl's note about the default container.
         elif heading is not None and line and not is_prompt(line):
             if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
                 source = section.source(number)
-                yield StatusResponse(source, Database(heading["database"]), None, line, heading["name"])
+                yield StatusResponse(source, Database(heading["database"] or default), None, line, heading["name"])
             heading = None
 
 

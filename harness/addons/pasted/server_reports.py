@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -23,7 +24,10 @@ class NodeResolver:
         status = answer.status if isinstance(answer, StatusResponse) else None
         address = host_of(status.address) if status is not None else ""
         known = self.by_pod.get(answer.pod) or self.by_address.get(address)
-        return known or address or self.by_address.get(answer.host, "")
+        # Only ovn-appctl itself is certain to query a server on the host in the prompt.
+        is_local = re.match(r"(?:sudo )?ov[ns]-appctl ", answer.source.command) is not None
+        on_host = self.by_address.get(answer.host, "")
+        return known or (on_host if is_local else "") or address or on_host
 
 
 def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Report, ...]:

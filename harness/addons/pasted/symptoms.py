@@ -63,7 +63,7 @@ def resolve_symptoms(
         if item.kind is SymptomKind.NO_LEADER_LABEL and not _outdates_statuses(item, answers):
             continue
         node = place.by_pod.get(item.pod) or place.by_address.get(item.host, item.host)
-        is_northd = "northd" in item.source.command + item.source.name
+        is_northd = "northd" in item.source.command + item.source.name + item.line.partition("|")[0]
         symptom = Symptom(item.kind, str(item.source), item.line, node, item.database, is_northd)
         latest[item.kind, node, item.database, is_northd] = symptom
     return list(latest.values())

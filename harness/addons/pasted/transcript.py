@@ -167,6 +167,11 @@ _CLIENTS = ("kubectl", "kubecolor", "k", "oc", "helm")
 _ENDS = ("|", "||", "&&", ";", ">", ">>", "2>&1")
 
 
+def is_loop(command: str) -> bool:
+    """Return whether ``command`` runs on several pods or nodes, so that its output is not from a single one."""
+    return re.search(r"(?:^|[\s;|(])(?:for|while|xargs|ansible|pdsh|pssh)\s", command) is not None
+
+
 def parse_command(section: CommandSection) -> ParsedCommand:
     """Parse the section's command. Ignore everything after the first pipe, separator or redirection."""
     try:

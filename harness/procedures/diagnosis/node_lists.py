@@ -55,7 +55,9 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield Label(node.name, key, value), frozenset({node.address})
         elif is_placed and not is_member and not is_uncertain and not placement.is_reserved(key):
             yield Unlabel(node.name, key), frozenset({node.address})
-        is_stray = (podless and not is_uncertain) or (members and not is_placed)
+        # If no server responds, a crashing pod on an unlabeled node still holds the replica that a listed node needs.
+        has_crashed = bool(pod and pod.restarts) and all(view.report(db, node.name) is not None for db in DATABASES)
+        is_stray = (podless and not is_uncertain) or ((members or (podless and has_crashed)) and not is_placed)
         if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
             yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not is_uncertain):

@@ -108,6 +108,14 @@ def test_following_advice_fixes_cluster_for_seeds_that_once_failed(number: int, 
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
 
 
+@pytest.mark.slow
+@pytest.mark.sampled("advice, outages", 3)
+@pytest.mark.parametrize("number", [63011, 63034, 63095, 63162])
+def test_advice_from_pasted_output_fixes_outage_that_once_looped(number: int) -> None:
+    outcome = run_state(number, use_pasted_input=True, outage=number % 4 == 0)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
+
+
 def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)

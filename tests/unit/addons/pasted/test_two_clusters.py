@@ -8,7 +8,9 @@ from itertools import permutations
 import pytest
 
 from harness.addons.pasted.reader import Text, read_cluster
+from harness.cluster import Database
 from harness.errors import BadInput
+from harness.procedures.steps.command_lines import query_all_statuses
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SB, SIDS
 
@@ -33,11 +35,10 @@ def read(*texts: str, partly: bool = True) -> None:
         (NB, from_other_cluster(NB)),
         (NB, from_other_cluster(SB)),
         (POD_TABLE, NB, from_other_cluster(SB)),
-        (POD_TABLE, from_other_cluster(NB), from_other_cluster(SB)),
         (POD_TABLE, NB, SB, from_other_cluster(NODE_TABLE)),
         (f"$ kubectl ko nb status\n{NB}$ kubectl ko sb status\n{from_other_cluster(SB)}",),
     ],
-    ids=["nb twice", "nb and sb", "with the pods of one", "the pods", "the nodes", "in one text"],
+    ids=["nb twice", "nb and sb", "with the pods of one", "the nodes", "in one text"],
 )
 def test_inputs_with_nothing_in_common_are_rejected(texts: tuple[str, ...]) -> None:
     for order in list(permutations(texts))[:6]:
@@ -64,3 +65,11 @@ def test_inputs_with_shared_name_or_address_are_accepted() -> None:
     short = re.sub(r"(?m)(?<=12d).*|(?<=AGE).*", "", POD_TABLE)
     read(short, f"$ kubectl exec {PODS['ctl-a']} -- ovn-appctl cluster/status OVN_Northbound\n{NB}")
     read(NB, short)
+
+
+def test_statuses_that_match_no_pod_are_rejected_with_query_that_names_pods() -> None:
+    for order in permutations((POD_TABLE, from_other_cluster(NB), from_other_cluster(SB))):
+        for partly in (True, False):
+            with pytest.raises(BadInput, match="two different clusters") as caught:
+                read(*order, partly=partly)
+            assert query_all_statuses(Database.NB, "kube-system") in caught.value.todo

@@ -1,0 +1,27 @@
+"""Combine the leader labels that several pod listings show in their columns or imply with their selectors."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from harness.addons.pasted.kubectl_tables import LEADER_LABELS, PodRow
+from harness.addons.pasted.listings import Listing
+
+_SELECTOR = re.compile(r"(?:-l|--selector)[ =]?['\"]?(?:app=ovn-central,)?(ovn-[ns]b-leader)=true\b")
+
+
+def merge_leader_labels(rows: Sequence[PodRow], listings: Iterable[Listing[PodRow]]) -> tuple[PodRow, ...]:
+    """Return ``rows`` with the leader labels that they lack, taken from the last listing that shows each label."""
+    labels: dict[str, dict[str, str]] = {row.pod.name: {} for row in rows}
+    for listing in listings:
+        listed = {row.pod.name: row.pod.labels for row in listing.rows}
+        if not listed.keys() <= labels.keys():
+            continue  # The pods have been replaced since.
+        selector = None if "|" in listing.source.command else _SELECTOR.search(listing.source.command)
+        for name, known in labels.items():
+            known.update({key: value for key, value in listed.get(name, {}).items() if key in LEADER_LABELS})
+            if selector is not None:
+                known[selector[1]] = "true" if name in listed else "false"
+    return tuple(replace(row, pod=replace(row.pod, labels={**labels[row.pod.name], **row.pod.labels})) for row in rows)
