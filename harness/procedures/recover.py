@@ -890,7 +890,10 @@ def _run_checks(
             f"if {'it is' if len(names) == 1 else 'they are'} permanently lost: ovnswap plan {arguments} {options}"
         )
         todo = tag(f"start {join_names(names)} again; {if_gone}", Advice.START_NODES_OR_ELSE)
-        if uninspected := join_names(
+        if all(_is_rejoining(view, losses, host) for host in unreachable):  # Reading their files would add nothing.
+            wait = f"wait a minute for {join_names(names)} to rejoin, then check again"
+            todo = tag(f"{wait}; if the problem persists: ovnswap plan {arguments} {options}", Advice.WAIT)
+        elif uninspected := join_names(
             view.name_at(host) for host in unreachable if _is_host_ready(view, host) and view.knows(Fact.NODES)
         ):
             unread = f"the database files on {uninspected} have not been inspected: "
@@ -906,6 +909,18 @@ def _run_checks(
         checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", "upgrade Kube-OVN first"))
     checks += [*tls.tls_off.detect(view), *(tls.tls_switched.detect(view) if len(after) > 1 else ())]
     return tuple(checks)
+
+
+def _is_rejoining(view: ClusterView, losses: list[DatabaseLoss], host: str) -> bool:
+    """Return whether every server that is missing on ``host`` is running and waiting to join.
+
+    Kube-OVN re-creates a damaged file from its saved header. The server then keeps its ID, and may restore quorum.
+    """
+    return all(
+        any(host_of(status.address) == host and health.is_joining(status) for _, status in view.statuses(loss.database))
+        for loss in losses
+        if loss.is_lost and host in (address for _, address in loss.missing)
+    )
 
 
 def _warn_about_newer_copies(losses: list[DatabaseLoss], source_node: Node) -> Iterator[Check]:

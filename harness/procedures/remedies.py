@@ -294,7 +294,8 @@ class RemedyFinder:
                 return replace(check, todo=f"{self._describe_plan(request)}: ovnswap plan {arguments}", commands=())
             if isinstance(result, Plan):
                 first = result.refusals[0]
-                lacks_remedy = first.id in CHECKS_WITHOUT_REMEDY and find_tag(first.todo, NeedsAccess) is None
+                has_remedy = find_tag(first.todo, NeedsAccess) is not None or has_tag(first.todo, Advice.WAIT)
+                lacks_remedy = first.id in CHECKS_WITHOUT_REMEDY and not has_remedy
                 refused.append(replace(first, todo="", commands=()) if lacks_remedy else first)
             elif has_tag(result.todo, Advice.CHOOSE_COPY):  # Only the operator can choose the authoritative copy.
                 todo = f"{PLAN_DESCRIPTIONS[request.verb]} (ovnswap plan {request.quoted_arguments}): {result.todo}"

@@ -63,7 +63,7 @@ within() {
   ) >/dev/null &
   guard=$!
   trap 'kill $child $guard 2>/dev/null; exit 130' INT TERM HUP
-  wait "$child"
+  wait "$child" 2>/dev/null # Some shells would print "Terminated".
   code=$?
   kill "$guard" 2>/dev/null
   wait "$guard" 2>/dev/null

@@ -11,12 +11,12 @@ from harness.cluster import Database
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
 from harness.procedures import request, steps
-from harness.procedures.advice_tags import InlineCommand, OutputRequest
+from harness.procedures.advice_tags import Advice, InlineCommand, OutputRequest
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
 from harness.procedures.remedies import diagnose
 from harness.procedures.steps.command_lines import query_all_statuses
-from harness.util.tagged_text import find_tag
+from harness.util.tagged_text import find_tag, has_tag
 from tests.support.messages import mentions
 from tests.support.views import healthy
 
@@ -264,3 +264,18 @@ def test_recovery_requests_sb_file_if_only_nb_had_started_on_surviving_node(memb
     recovery = plan(collected, node_files("bee", {NB.file: INTACT, SB.file: INTACT}), copy="bee")
     rebuilt = {(step.database, step.node) for step in recovery.steps if isinstance(step, steps.FoundCluster)}
     assert rebuilt == {(NB, "bee"), (SB, "bee")}
+
+
+def test_recovery_advises_waiting_if_members_rejoin_with_their_old_ids() -> None:
+    statuses = (server_status(node, db, f"{db.value[1]}1234567", tuple(NODES)) for db in (NB, SB) for node in NODES)
+    view = read_cluster([Text("input", pod_table("Running") + "".join(statuses))]).view
+    reports = tuple(
+        replace(report, status=replace(report.status, status="joining cluster", servers=()))
+        if report.status and report.database is NB and report.node != "ant"
+        else report
+        for report in view.reports
+    )
+    (refusal,) = recover(replace(view, reports=reports), (), "", lambda _: None).refusals
+    assert refusal.id == "AWAY"
+    assert has_tag(refusal.todo, Advice.WAIT)
+    assert mentions(refusal.todo, "--gone bee", "--gone cat")
