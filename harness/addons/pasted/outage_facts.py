@@ -10,6 +10,7 @@ from typing import NamedTuple
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import CENTRAL, DATABASES, Pod, Report
+from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.start_failure import StartFailure, find_start_failures
 
 _COLLECTED_LINES = re.compile(r"(?:log: ?.*(?:\n|\Z))+")
@@ -85,7 +86,7 @@ def resolve_pod_logs(logs: Iterable[PastedLog], place: NodeResolver) -> Iterator
 
 def has_no_container(section: CommandSection, command: ParsedCommand) -> bool:
     """Return whether an exec into an ovn-central pod failed because its container was not running."""
-    return bool(command.pod) and " exec " in section.command and "container not found" in section.text[:300]
+    return bool(command.pod) and " exec " in section.command and is_container_stopped(section.text[:500])
 
 
 def report_stopped_containers(

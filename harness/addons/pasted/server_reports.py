@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from harness.addons.pasted.raft_status import StatusResponse, StorageStatus
 from harness.cluster import DATABASES, Database, Report
 from harness.cluster.addresses import host_of
+from harness.cluster.exec_errors import is_access_failure
 from harness.cluster.status_precedence import Statement, resolve_reports
 
 
@@ -37,7 +38,10 @@ def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Rep
     Raise :class:`harness.errors.BadInput` if two responses conflict and their order is unknown.
     """
     statements = [
-        Statement(Report(node, answer.database, answer.status, answer.error), answer.source.moment)
+        Statement(
+            Report(node, answer.database, answer.status, answer.error, query_failed=is_access_failure(answer.error)),
+            answer.source.moment,
+        )
         for answer in answers
         if (node := place.resolve(answer))
     ]

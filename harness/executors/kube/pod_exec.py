@@ -20,6 +20,7 @@ from urllib.parse import quote, urlencode
 
 from websocket import ABNF, WebSocket, WebSocketException, WebSocketTimeoutException
 
+from harness.cluster.exec_errors import is_container_stopped
 from harness.executors.kube.api import ApiRequestError, ApiServerClient, one_line
 
 STDIN, STDOUT, STDERR, STATUS = 0, 1, 2, 3
@@ -27,11 +28,6 @@ PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 
 # The API server, the kubelet and the container runtimes report these cases only as text.
 _NOT_STARTED = re.compile(r"executable file not found|no such file or directory|container not found|not running", re.I)
-_CONTAINER_STOPPED = re.compile(
-    r'container not found|container\b.*\bnot running|pod does not exist|pods? "[^"]*" not found'
-    r"|container is in CONTAINER_EXITED|cannot exec in a (stopped|deleted)",
-    re.I,
-)
 
 _NOT_EXECUTABLE = (126, 127)
 """The shell's exit codes for a program that cannot be executed or is not found."""
@@ -206,11 +202,11 @@ def parse_result(stdout: bytes, stderr: bytes, status: bytes, stream_error: str 
             return ExecResult(ExecOutcome.NONZERO, int(message), stdout, stderr, f"exit code {message}")
     message = one_line(document.get("message") or document.get("reason") or document)
     verdict = ExecOutcome.NOT_STARTED if _NOT_STARTED.search(message) and not stdout else ExecOutcome.BROKEN
-    return ExecResult(verdict, None, stdout, stderr, message, bool(_CONTAINER_STOPPED.search(message)))
+    return ExecResult(verdict, None, stdout, stderr, message, is_container_stopped(message))
 
 
 def _connection_failure_result(failure: ApiRequestError) -> ExecResult:
     """Return the result of an exec whose WebSocket could not be opened."""
     verdict = ExecOutcome.BROKEN if failure.sent else ExecOutcome.NOT_STARTED
-    is_stopped = failure.status in (400, 404, 500) and bool(_CONTAINER_STOPPED.search(failure.reason))
+    is_stopped = failure.status in (400, 404, 500) and is_container_stopped(failure.reason)
     return ExecResult(verdict, None, b"", b"", f"exec: {failure.reason}", is_stopped)

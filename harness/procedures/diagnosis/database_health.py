@@ -7,17 +7,14 @@ from collections import Counter
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, MemberStatus, Report, health
+from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.forecast import Forecast
 from harness.procedures.diagnosis.conditions.access import is_heard_by_leader
 from harness.procedures.diagnosis.conditions.majority import LeaderlessReason, diagnose_leaderless
 from harness.procedures.diagnosis.servers import configured_servers, is_missing_from_input
 
-_KUBECTL_ERROR = re.compile(
-    r"(?:error: )?(?:error from server|unable to connect to the server|unable to upgrade connection"
-    r"|the connection to the server|you must be logged in)(?!.*container not (?:found|running))",
-    re.IGNORECASE,
-)
-"""The kubectl errors in pasted input that mean that exec failed, and that reveal nothing about the server."""
+_KUBELET_ERROR = re.compile(r"(?:error: )?(?:error from server|unable to upgrade connection)", re.IGNORECASE)
+"""The kubectl errors in pasted input that arise between the API server and the container."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,16 +89,16 @@ def _servers_in_unknown_state(view: ClusterView, database: Database) -> list[Rep
 
     A server can outlive its kubelet. It counts as down on a NotReady node only if no other server contradicts that.
     """
-    failed = [
-        report
-        for report in view.reports
-        if report.database is database and (report.query_failed or _KUBECTL_ERROR.match(report.error))
-    ]
+    failed = [report for report in view.reports if report.database is database and _has_exec_failed(report)]
     if view.leader(database) is not None:
         return [report for report in failed if is_heard_by_leader(view, report)]
     if any(status.has_leader for _, status in view.statuses(database)):
         return failed
     return [report for report in failed if (node := view.node(report.node)) is None or node.ready]
+
+
+def _has_exec_failed(report: Report) -> bool:
+    return report.query_failed or (bool(_KUBELET_ERROR.match(report.error)) and not is_container_stopped(report.error))
 
 
 def _may_have_unqueried_leader(view: ClusterView, database: Database) -> bool:

@@ -142,6 +142,8 @@ def test_exec_counts_as_not_started_only_if_handshake_fails_with_client_error(
         (500, "error dialing backend: No agent available", True),
         (500, 'container not found ("ovn-central")', False),
         (404, 'pods "ovn-central-1" not found', False),
+        (500, "failed to exec in container: failed to load task: no running task found: task 7a32 not found", False),
+        (500, "OCI runtime exec failed: exec failed: cannot exec a container that has stopped: unknown", False),
     ],
 )
 def test_rejected_exec_handshake_counts_as_query_failure_unless_container_has_stopped(

@@ -114,8 +114,9 @@ def test_full_disk_takes_precedence_over_damage(error: str) -> None:
         '2027-01-02T03:04:05Z|00001|unixctl|WARN|failed to connect to {0}\novn-appctl: cannot connect to "{0}" (none)',
         'Defaulted container "ovn-central" out of: ovn-central, init\novn-appctl: cannot connect to "{0}" (refused)',
         'error: unable to upgrade connection: container not found ("ovn-central")',
+        "error: Internal error occurred: failed to exec in container: failed to load task: no running task found",
     ],
-    ids=["no socket", "default container", "no container"],
+    ids=["no socket", "default container", "no container", "container exiting"],
 )
 def test_each_output_is_requested_only_once(response: str) -> None:
     text = pod_table("Running")
@@ -267,15 +268,45 @@ def test_recovery_requests_sb_file_if_only_nb_had_started_on_surviving_node(memb
 
 
 def test_recovery_advises_waiting_if_members_rejoin_with_their_old_ids() -> None:
-    statuses = (server_status(node, db, f"{db.value[1]}1234567", tuple(NODES)) for db in (NB, SB) for node in NODES)
+    statuses = [
+        server_status("ant", NB, "b1234567", ("bee", "ant", "cat")),
+        server_status("ant", SB, "c1234567", tuple(NODES)),
+    ]
     view = read_cluster([Text("input", pod_table("Running") + "".join(statuses))]).view
-    reports = tuple(
-        replace(report, status=replace(report.status, status="joining cluster", servers=()))
-        if report.status and report.database is NB and report.node != "ant"
-        else report
-        for report in view.reports
+    candidate = view.report(NB, "ant")
+    joining = (
+        replace(
+            candidate,
+            node=node,
+            status=replace(
+                candidate.status,
+                server_id=f"aaa{NODES[node][-1]}0000-0000-4000-8000-000000000000",
+                address=f"tcp:[{NODES[node]}]:6643",
+                status="joining cluster",
+                servers=(),
+            ),
+        )
+        for node in ("bee", "cat")
     )
+    reports = (*view.reports, *joining)
     (refusal,) = recover(replace(view, reports=reports), (), "", lambda _: None).refusals
     assert refusal.id == "AWAY"
     assert has_tag(refusal.todo, Advice.WAIT)
     assert mentions(refusal.todo, "--gone bee", "--gone cat")
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        'Error from server (Forbidden): pods "x" is forbidden: User "u" cannot create resource "pods/exec"',
+        "error: You must be logged in to the server (Unauthorized)",
+        "Unable to connect to the server: dial tcp 192.0.2.1:6443: i/o timeout",
+    ],
+    ids=["forbidden", "logged out", "no API server"],
+)
+def test_pasted_access_failure_is_not_reported_as_outage(error: str) -> None:
+    text = pod_table("Running").replace("0/1", "1/1")
+    for database in (NB, SB):
+        text += f"$ {query_all_statuses(database, 'kube-system')}\n"
+        text += "".join(f"pod/{pod} {database}\n{error}\n" for pod in PODS.values())
+    assert [check.id for check in findings(text)] == ["exec-failed"]
