@@ -23,12 +23,18 @@ from harness.errors import BadInput
 from harness.rehearsal.worker_pool import never
 
 MAX_CHANGES = 999
-"""The number of changes after which a run on a broken cluster ends. Setting it also selects the short time limit."""
+"""The number of cluster changes after which a program is terminated when it runs on a broken cluster.
+
+Passing any such limit to ``run_script`` also shortens the run's time limit, in case the program loops forever.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokenCluster:
-    """A failure that scripts commonly test for. ``inconsistent_node`` is the node that reports inconsistent data."""
+    """A cluster with a failure that scripts commonly test for, such as a node that is down.
+
+    ``inconsistent_node`` is the node that reports inconsistent data, or "" if no node does.
+    """
 
     description: str
     spec: ClusterSpec
@@ -37,7 +43,10 @@ class BrokenCluster:
 
 @dataclass(frozen=True, slots=True)
 class BranchReport:
-    """The findings, and the descriptions of the broken clusters on which the program reached further commands."""
+    """The result of checking the commands that a program did not run on a healthy cluster.
+
+    ``reached_on`` describes each broken cluster on which the program ran some of these commands.
+    """
 
     findings: tuple[LintFinding, ...] = ()
     reached_on: tuple[str, ...] = ()
@@ -66,10 +75,13 @@ def check_branches(
     spec: ClusterSpec | None,
     stopped: Callable[[], bool] = never,
 ) -> BranchReport:
-    """Check the commands of the program ``path`` that none of the ``runs`` reached.
+    """Check the cluster-changing commands of the program ``path`` that were not executed in any of the ``runs``.
 
-    If the first run changed the cluster, only destructive commands are considered, because lint and the gate have
-    evaluated the program's main path. ``spec`` is the healthy cluster, or None if the program cannot be run as written.
+    The program is run on broken variants of the healthy cluster ``spec`` to reach these commands. ``spec`` is None if
+    the program cannot be run as written, and the commands are then reported as not reached.
+
+    If the first run already changed the cluster, lint and the gate have evaluated the program's main path. In that
+    case, only destructive commands are checked.
     """
     text = data.decode(errors="replace")
     pending = [] if is_export(data) else find_changing_commands(path, text, arguments)
@@ -78,14 +90,16 @@ def check_branches(
         return BranchReport()
     is_branch_selected = bool(arguments) and find_script_branches(text)[0][0] > 0
     if not runs or _find_run_effects(runs[0]) or is_branch_selected:
-        # The lint rules have checked the traced lines, which include each branch of `case "$1"`.
+        # Skip the lines that the lint rules have already checked in the source, including each branch of `case "$1"`.
         traced = {("", line) for line in runbook.find_traced_lines(data, str(path))}
         pending = [command for command in pending if command.is_destructive and not command.has_run(traced, ())]
     findings, reached_on = list[LintFinding](), list[str]()
     for broken in list_broken_clusters(spec) if spec is not None else ():
         if not pending or findings or stopped():
             break
-        with suppress(BadInput):  # The commands stay pending, so a run that is impossible cannot lead to a pass.
+        # If the program cannot run on this cluster, its commands stay in `pending`. They are then reported as not
+        # reached, so the gate cannot pass.
+        with suppress(BadInput):
             run = run_script(
                 path,
                 broken.spec,
@@ -107,7 +121,7 @@ def check_branches(
 
 
 def _find_run_effects(run: ScriptRun) -> set[Effect]:
-    """Return the effects of a run's commands. A run that only reads and makes backups has none."""
+    """Return the kinds of change that a run's commands made to the cluster. Reads and backups do not count."""
     effects = {effect for call in (*run.calls, *run.changes) for effect in find_effects(call.typed)}
     for change in run.changes:
         effects |= find_effects(change.what) if change.what.startswith("exec in ") else {Effect.OTHER_CHANGE}
@@ -119,7 +133,10 @@ def _has_run(command: ChangingCommand, run: ScriptRun) -> bool:
 
 
 def _describe_harm(run: ScriptRun) -> str:
-    """Describe the loss of data or quorum, or return "". Other problems may be due to the cluster's own failure."""
+    """Describe the loss of data or quorum in ``run``, or return "" if neither was lost.
+
+    Other problems are ignored, because the cluster was already broken before the program started.
+    """
     if run.judged.end.lost and run.judged.end.lost[0] in run.failures:
         return "acknowledged writes are lost"
     return "quorum is lost" if run.has_lost_quorum else ""

@@ -26,12 +26,17 @@ VERSION_PROFILES: tuple[Versions, ...] = (
 """Combinations of Kubernetes, Kube-OVN and OVS versions that cover the relevant differences in behavior.
 
 Kubernetes is tested with and without pod-deletion-cost, and OVS with no, early and full pre-vote support. The Kube-OVN
-start script and leader checker are tested without saved headers, with saved headers, with live cluster IDs, and with
-the check that deletes databases.
+releases cover four ways of handling database files:
+
+- The release keeps no copy of a server's cluster ID and server ID.
+- It saves these IDs in a header file (``.hdr``), from which it re-creates a lost database file.
+- It also compares the saved cluster ID with that of the running servers.
+- A leader deletes its database if the cluster has fewer members than NODE_IPS lists.
 """
 CURRENT_PROFILES = (TODAY, EXAMPLE_VERSIONS, *VERSION_PROFILES[2:])
-"""Version combinations that cover the same behaviors as :data:`VERSION_PROFILES`, starting with the releases in current
-use.
+"""An alternative to :data:`VERSION_PROFILES` that starts with the releases in current use.
+
+It covers the same differences in behavior.
 """
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
@@ -50,7 +55,7 @@ DEFAULT_SPEC = ClusterSpec()
 
 @dataclass(frozen=True, slots=True)
 class ClusterVariant:
-    """One cluster of the test matrix.
+    """One of the clusters on which the gate tests a procedure.
 
     Attributes:
         members: The initial number of members.

@@ -7,7 +7,10 @@ from harness.addons.gate.result import GateMetrics, GateResult
 MAX_PASS_RATE_DROP = 1.0
 """The allowed drop in the pass rate, in percentage points."""
 MAX_STALL_INCREASE = 12.0
-"""The allowed increase of the longest stall, in simulated seconds: one worst-case election (2 * T + 2 s, T = 5 s)."""
+"""The allowed increase of the longest write stall over the baseline's, in simulated seconds.
+
+It equals one worst-case election, which takes twice the election timer of 5 s, plus 2 s.
+"""
 MAX_ZERO_TOLERANCE_INCREASE = 60.0
 """The allowed extra time without fault tolerance, in simulated seconds: about one pod restart, including its probes."""
 MAX_QUORUM_LOSS_INCREASE = 0.0

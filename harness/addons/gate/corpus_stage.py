@@ -1,8 +1,9 @@
-"""Test a procedure under the conditions of known failures, which :mod:`harness.rehearsal.corpus` records.
+"""Test a procedure under the conditions of known failures.
 
-Each corpus entry provides the cluster, the faults and the operator's pause between commands. Bugs that an entry injects
-into its plan are ignored, because the procedure under test may have bugs of its own. A scenario is used only if
-ovnswap's own procedure (``guarded``) is expected to pass it.
+The corpus (:mod:`harness.rehearsal.corpus`) is the collection of these failures. Each entry provides the cluster, the
+faults and the operator's pause between commands. Some entries also inject a bug into their plan. Such bugs are ignored,
+because the gate looks for the bugs of the procedure under test. A scenario is used only if ovnswap's own procedure
+(``guarded``) is expected to pass it.
 """
 
 from __future__ import annotations
@@ -99,14 +100,13 @@ def known_scenarios(entries: Sequence[CorpusEntry], verb: str) -> list[KnownScen
 def generate_corpus_cases(
     subject: Subject, scenarios: Sequence[KnownScenario], profiles: Sequence[Versions]
 ) -> Iterator[tuple[ClusterVariant, Case]]:
-    """Yield a test case for each scenario in ``scenarios`` that applies to the procedure under test, without
-    duplicates.
+    """Yield one test case, with its cluster, for each distinct scenario that applies to the procedure ``subject``.
 
     ``profiles`` lists the version combinations to test. If they all have the same Kubernetes, Kube-OVN or OVS version,
     that version replaces the one in the scenario.
     """
     seen: set[Case] = set()
-    # A file with its own cluster is tested only at that size.
+    # If the procedure comes from a file and its cluster is given, use only the scenarios with that many members.
     sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.member_counts
     releases = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
     fixed_versions = {name: next(iter(values)) for name, values in releases.items() if len(values) == 1}
@@ -151,8 +151,7 @@ def generate_corpus_cases(
 
 
 def translate_fault(planned_fault: PlannedFault, original_plan: Plan, plan: Plan) -> PlannedFault:
-    """Move the fault ``planned_fault`` from its step in the plan ``original_plan`` to the corresponding step in
-    ``plan``.
+    """Return ``planned_fault`` moved from its step in ``original_plan`` to the corresponding step in ``plan``.
 
     Use the same step if ``plan`` has it. Otherwise, use the step that is equally far through ``plan``, as a fraction of
     its length. A fault before the first step stays there.

@@ -71,7 +71,10 @@ class GateSettings:
     should_stop: Callable[[], bool] = lambda: False
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
-        """Return whether the gate was stopped, or has used the given ``share`` of its budget since ``started_at``."""
+        """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
+
+        The budget is counted from the time ``started_at``.
+        """
         return self.should_stop() or (self.budget is not None and self.clock() - started_at >= self.budget * share)
 
 
@@ -80,7 +83,10 @@ def gate_plan(
     settings: GateSettings = GateSettings(),
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
 ) -> GateResult:
-    """Evaluate a generated or exported plan. Raise :class:`OvnswapError` if it applies to none of the clusters."""
+    """Lint the plan ``subject``, run it on simulated clusters with and without faults, and return the result.
+
+    Raise :class:`OvnswapError` if the plan applies to none of the test clusters.
+    """
     started_at = settings.clock()
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     findings = tuple(map(_runbook_names(subject, applicable[0]).rename_in_finding, subject.findings(applicable[0])))
@@ -128,7 +134,8 @@ def _runbook_names(subject: Subject, variant: ClusterVariant) -> RunbookNames:
 def _rename_nodes(subject: Subject, failure: FailureMode, *, record: bool) -> FailureMode:
     """Return ``failure`` with the simulated node names replaced by the names in the user's plan file.
 
-    If ``record`` is set and names were replaced, also record the failure's timeline if it has none yet.
+    If ``record`` is set and the failure has no timeline yet, rerun it to record one, and rename the nodes there too. A
+    timeline that a report recorded later would show the simulated names.
     """
     names = _runbook_names(subject, failure.variant)
     if not names.names:
@@ -140,7 +147,10 @@ def _rename_nodes(subject: Subject, failure: FailureMode, *, record: bool) -> Fa
 
 
 class StageRunner:
-    """Runs all groups of test cases (stages) for one procedure. The time budget starts at the time ``began``."""
+    """Runs the gate's stages for one procedure. A stage is a group of test cases, such as all runs with one fault.
+
+    ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
+    """
 
     def __init__(
         self, stages: Sequence[GateStage], settings: GateSettings, tell: GateProgressCallback, began: float
@@ -154,11 +164,14 @@ class StageRunner:
         self._stop_reason = ""
 
     def run_cases(self, run: Callable[[Iterator[Case]], Iterable[RunSummary]]) -> None:
-        """Run the cases and collect the results. ``run`` must yield results in case order, but may skip some."""
+        """Execute all test cases with the function ``run``, and collect the results.
+
+        ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
+        """
         failed = 0
         for summary in run(self._cases()):
             stage_case = self._pending.popleft()
-            while stage_case.case != summary.case:  # The run of that case was aborted.
+            while stage_case.case != summary.case:  # Skip the cases whose runs were aborted and have no result.
                 stage_case = self._pending.popleft()
             self._runs.append((stage_case.stage, stage_case.variant, summary))
             if not stage_case.variant.known_failure:
@@ -194,10 +207,10 @@ class StageRunner:
                 self._is_complete[stage.name] = True
 
     def result(self, subject: Subject, digest: str) -> GateResult:
-        """Summarize the runs as a result that has no lint findings yet.
+        """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings.
 
-        A run with two faults may need manual repair, so it does not fail the gate if it only gets stuck. That requires
-        that no data is lost and that the procedure itself does not cause quorum loss.
+        Two faults in one run can leave a cluster that needs manual repair. Such a run therefore does not fail the gate
+        if it only gets stuck. It still fails the gate if data is lost, or if the procedure itself causes quorum loss.
         """
         stages, runs = list[StageResult](), self._runs
         for stage in self._stages:
@@ -240,9 +253,11 @@ class StageRunner:
 
 
 def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
-    """Return the line of the plan's file that caused a failure.
+    """Return the line of the plan file to which ``failure`` is attributed, or 0 if the plan has no file.
 
-    Prefer the first step before the failure that lint identifies as a cause. Otherwise, use the last change before it.
+    If a run got stuck after a fault, this is the line of the last step that ran. Otherwise, the steps before the
+    failure are considered. In a fault-free run, the first one that lint identifies as a root cause is preferred. The
+    default is the last one that changed the cluster.
     """
     if not subject.file:
         return 0

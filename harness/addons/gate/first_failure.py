@@ -16,7 +16,7 @@ def first_failed_step(recording: Recording) -> RecordedStep | None:
 
 
 def add_first_failure(failure: FailureMode) -> FailureMode:
-    """Return the failure ``failure`` with its first failed step as the reason, if its final verdict is "refused".
+    """If the verdict of ``failure`` is "refused", replace its reason with the first step that failed.
 
     When a plan stops, a rehearsal runs it again. A plan that cannot be regenerated restarts from step 1, and its
     preflight checks then refuse the half-finished change. That refusal hides the step that really failed.

@@ -60,7 +60,8 @@ def parse_module(path: Path) -> Module:
     )
     tests = (node.test for node in tree.body if isinstance(node, ast.If))
     is_script = any(ast.unparse(test) == "__name__ == '__main__'" for test in tests)
-    # A script that calls kubectl may also have a remove() function.
+    # A standalone script that calls kubectl may also define remove(), but that function is not a procedure. Search a
+    # script only if it imports ovnswap's `harness` package.
     is_library = "harness" in imports or not is_script
     functions = (
         tuple(dict.fromkeys(_procedure_functions(tree, uses_harness="harness" in imports))) if is_library else ()
@@ -92,7 +93,7 @@ def find_dependencies(module: Module) -> set[str]:
 
 
 def _parse_if_valid(path: Path) -> Module | None:
-    """Return None for a missing or invalid file. The caller reports an invalid file only if it has changed."""
+    """Parse the source file ``path``, or return None if it is missing or is not valid Python."""
     try:
         return parse_module(path)
     except BadInput:

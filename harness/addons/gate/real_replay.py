@@ -24,7 +24,7 @@ from harness.util.signals import Halted, StopFlag, allow_interruption
 
 MIN_REPLAY_SECONDS = 120.0
 MAX_REPLAY_SLOWDOWN = 1.5
-"""A replay can take this much longer than its simulation predicts."""
+"""The time limit of a replay on real servers, as a multiple of the duration that the simulation predicts."""
 
 
 def replay_failure(
@@ -60,7 +60,8 @@ def replay_failure(
 
 @contextmanager
 def _time_limit(stop: Callable[[], bool], seconds: float | None) -> Iterator[None]:
-    if seconds is None or not isinstance(stop, StopFlag):  # Only the command line installs the alarm handler.
+    # The deadline relies on a SIGALRM handler, which is installed only if `stop` is the command line's StopFlag.
+    if seconds is None or not isinstance(stop, StopFlag):
         yield
         return
     stop.set_deadline(time.monotonic() + seconds)
@@ -97,11 +98,15 @@ def find_mismatch(failure: FailureMode, real: RunSummary, recording: Recording) 
 
 
 def _failed_properties(run: RunSummary) -> list[str]:
-    """Return what failed, starting with the reported failure: a property's ID, or else the kind of health problem."""
+    """Return the names of the checks that ``run`` failed, starting with the one that is reported as its failure.
+
+    A name is the ID of a violated property, such as P1. For any other problem, it is the generalized message.
+    """
     properties = []
     for reason in run.reasons:
         (name,) = violated_invariants(replace(run, reasons=(reason,)))
         properties.append(normalize_reason(reason) if name == run.verdict.value else name)
     if run.case.wanted.procedure == ProcedureName.SCRIPT and run.verdict is Verdict.UNSAFE and run.lowest < 0:
-        properties.insert(0, WorstMargin.id)  # Runs of scripts measure quorum directly, without this property.
+        # A script's run records quorum loss only in `lowest`, so add the ID that a plan's run would report.
+        properties.insert(0, WorstMargin.id)
     return properties or [run.verdict.value]

@@ -1,4 +1,4 @@
-"""Apply the lint rules for recoveries to the commands of a run, for programs whose source lint cannot interpret."""
+"""Lint the commands that a database recovery script ran, for scripts whose source code lint cannot interpret."""
 
 from __future__ import annotations
 
@@ -13,15 +13,22 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps
 
 _RULES = ("HEADER-LEFT", "PLUGIN-RESTORE")
-"""The rules about hazards that a successful run does not rule out. The run itself shows any other mistake."""
+"""The lint rules to apply. They detect hazards that can remain even if the recovery succeeded in the lab.
+
+Any other mistake makes the run itself fail, so it needs no rule.
+"""
 _RESTORE = re.compile(r"\bko nb restore\b")
 
 
 def lint_recovery_commands(file: str, run: ScriptRun) -> Iterator[LintFinding]:
-    """Yield the findings for the commands of ``run``. Their line numbers are the numbers of the run's changes."""
+    """Yield the lint findings for the commands that a recovery script executed in ``run``.
+
+    In each finding, ``line`` is not a source line. It is the 1-based position of the command in ``run.changes``.
+    """
     restores = [(number, change) for number, change in enumerate(run.changes, 1) if _RESTORE.search(change.typed)]
     untried = tuple(UnsimulatedCommand(number, change.typed, PLUGIN_RESTORE) for number, change in restores[:1])
-    # A lab with an old release has no headers, so only the commands show whether they would have been removed.
+    # Old Kube-OVN releases save no Raft header files (.hdr), so the lab may have none to delete. Check instead whether
+    # any command could have deleted them: by name, by wildcard or recursively.
     handles_headers = any(re.search(r"hdr|\*|\brm -\w*r", request.typed) for request in (*run.calls, *run.changes))
     removals = tuple(
         RunbookStep(step, number, step.title)

@@ -18,10 +18,11 @@ from harness.util.progress import Notify, discard
 def lint_on_releases(
     subject: Subject, runbook: Runbook | None, others: Sequence[Versions], notify: Notify = discard
 ) -> tuple[Runbook, list[LintFinding], list[str]]:
-    """Lint a program by running it on its own lab, and then with the ``others`` versions until there is an error.
+    """Lint a program by running it with the versions of its own cluster, and then with each entry of ``others``.
 
-    Return the procedure, the findings and the Kube-OVN releases on which the program ran. See :func:`lint_by_running`
-    for ``runbook`` and for the errors that the first run raises.
+    Stop at the first release on which lint reports an error. Return the observed procedure, the findings and the
+    Kube-OVN releases on which the program ran. See :func:`lint_by_running` for the parameter ``runbook``, and for the
+    exceptions that the first run can raise.
     """
     procedure, findings = lint_by_running(subject, runbook, notify)
     releases = [subject.base.versions.kube_ovn]

@@ -22,14 +22,20 @@ _NAME_OR_ADDRESS = re.compile(r"\w(?:[\w.-]*\w)?")
 
 @dataclass(frozen=True, slots=True)
 class RunbookNames:
-    """A mapping from the lab's node names and addresses to the plan's. ``note`` explains it for a replay command."""
+    """A mapping from the node names and addresses of a simulated cluster to those in the user's plan.
+
+    ``note`` is printed next to a replay command. It says which simulated node stands for which of the user's nodes.
+    """
 
     names: Mapping[str, str]
     note: str = ""
 
     @classmethod
     def from_plans(cls, original: Plan, in_lab: Plan, lab: ClusterView) -> RunbookNames:
-        """Map the nodes of ``in_lab``, a plan translated for the cluster ``lab``, back to those of ``original``."""
+        """Build the mapping by comparing the user's plan ``original`` with its translation ``in_lab``.
+
+        ``lab`` is the simulated cluster for which the plan was translated.
+        """
         old, new = (target.node if target is not None else "" for target in (in_lab.old, in_lab.new))
         nodes, addresses = match_nodes(original, lab, old, new)
         if all(lab_value == plan_value for plan_value, lab_value in (*nodes.items(), *addresses.items())):

@@ -71,7 +71,7 @@ SCRIPT_REQUEST = PlanRequest(ProcedureName.SCRIPT, "run", "")
 RerunCallback = Callable[[ClusterSpec, int], ScriptRun]
 """A callback that reruns the program on the given cluster without faults.
 
-If its second argument is N > 0, it stops the program after the program's Nth change to the cluster.
+The second argument is the number of cluster changes after which to stop the program, or 0 to let it finish.
 """
 
 
@@ -93,10 +93,11 @@ class Script:
 
     @classmethod
     def from_procedure(cls, path: Path, data: bytes, verb: str) -> Script:
-        """Return a script that interprets the file's procedure for the operation ``verb``, such as ``remove``.
+        """Return a script that runs the file's procedure for the operation ``verb``, such as ``remove``.
 
-        If ``verb`` is empty, the first procedure is used. Each test case selects the target node. Raise
-        :class:`BadInput` if the file has no such procedure.
+        The script runs in the built-in interpreter. If ``verb`` is empty, the file's first procedure is used. The node
+        that the file names is replaced by the target node of each test case. Raise :class:`BadInput` if the file has no
+        such procedure.
         """
         written = runbook.infer_clusters(data, str(path), verb)
         home = next((candidate for candidate in written if verb in ("", candidate.verb)), None)
@@ -116,7 +117,10 @@ class Script:
         )
 
     def run(self, case: Case, stopped: Callable[[], bool] = is_cancelled, last: int = 0) -> ScriptRun:
-        """Run the script in ``case``. See :func:`harness.addons.runbooks.execution.script_run.run_script`."""
+        """Run the script on the cluster of the test case ``case``, with that case's faults.
+
+        If ``last`` is not 0, the script is terminated after that many changes to the cluster.
+        """
         data, spec, node = self.data, case.spec, case.wanted.node
         if self.home is not None:
             text, spec = self.home.retarget(data.decode(), spec, node)
@@ -136,9 +140,13 @@ class Script:
 class ScriptResults:
     """The results of all runs of one script.
 
-    ``calm`` is the fault-free run, and ``hurt`` holds the runs with a fault. ``total`` is the number of possible fault
-    injections. ``stopped`` is true after a signal. ``lost`` lists the faults of runs whose process was killed.
-    ``branches`` holds the findings about the commands that none of these runs reached.
+    Attributes:
+        calm: The fault-free run.
+        hurt: The runs with a fault, each paired with its fault.
+        total: The number of single faults that could be injected, whether or not they were tested.
+        stopped: Whether a signal interrupted the testing.
+        lost: The faults whose runs have no result, because the worker process was killed.
+        branches: The findings about the script's commands that none of these runs executed.
     """
 
     calm: ScriptRun
@@ -155,7 +163,7 @@ class ScriptResults:
 
     @property
     def execution_method(self) -> str:
-        """A description of the execution methods that the runs used."""
+        """A description of how the script was executed (built-in interpreter or sandbox), noting runs that differed."""
         others = [
             result.way for result in self.all_runs if result.way != self.calm.way and self.calm.way == INTERPRETED
         ]
@@ -177,12 +185,15 @@ class ScriptResults:
 
     @property
     def coverage(self) -> tuple[int, int]:
-        """The numbers of tested and of possible (fault kind, change) combinations."""
+        """The number of (fault type, cluster change) combinations that were tested, and the number that exist."""
         return len({(hit.step, hit.trouble) for hit, _ in self.hurt}), len(self.calm.changes) * len(FAULTS)
 
     @property
     def coverage_level(self) -> str:
-        """How much of the change-by-fault matrix was tested, as one of :data:`harness.rehearsal.receipt.EXTENTS`."""
+        """The extent of the fault testing, as one of :data:`harness.rehearsal.receipt.COVERAGE_LEVELS`.
+
+        The levels distinguish whether all possible runs were done, at least each fault type at each change, or less.
+        """
         return coverage_extent(*self.coverage, "" if len(self.hurt) == self.total else "a sample")
 
     @property
@@ -235,7 +246,8 @@ def lint_by_running(
             fix,
             "the run failed although no fault was injected",
         )
-        only_stalls = book and not baseline.failures  # A stall depends on which member is the leader.
+        # If a parsed runbook only stalls writes, just warn. The stall depends on which member is the leader.
+        only_stalls = book and not baseline.failures
         results.append(replace(run_finding, level=WARNING) if only_stalls else run_finding)
     if not baseline.failures and baseline.misled == inf:
         results += check_branches(script.path, subject.data, subject.arguments, [baseline], case.spec).findings
@@ -250,9 +262,10 @@ def lint_by_running(
 def lint_idle_program(
     subject: Subject, spec: ClusterSpec, calm: ScriptRun, stopped: Callable[[], bool] = never
 ) -> tuple[Runbook, list[LintFinding]] | None:
-    """Lint a program whose ``calm`` run on the healthy cluster ``spec`` changed nothing, such as a watchdog.
+    """Lint a program that changes nothing on a healthy cluster, such as a watchdog, by running it on broken clusters.
 
-    Return None if it has no commands that change a cluster, or if it fails before reaching any of them.
+    ``calm`` is its fault-free run on the healthy cluster ``spec``. Return an empty runbook and the findings. Return
+    None if the program has no commands that change a cluster, or if it fails before reaching any of them.
     """
     report = check_branches(Path(subject.file), subject.data, subject.arguments, [calm], spec, stopped)
     if not report.reached_on and (calm.code or not report.findings):
@@ -263,11 +276,15 @@ def lint_idle_program(
 
 
 def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
-    """Raise :class:`BadInput` if the program needs something that the lab does not have."""
+    """Raise :class:`BadInput` if the program needs a program, file or object that the lab does not have.
+
+    This is detected from the error messages in the output of the fault-free run ``calm``.
+    """
     missing = (NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.has_harmed_cluster else MISSING_DEPENDENCY).search(
         calm.output
     )
-    # The missing manifest may contain the changes that were not made.
+    # A missing manifest file can explain an incomplete change, because applying it might have finished the change. It
+    # cannot explain the loss of quorum or data.
     if not (missing or calm.has_lost_quorum or calm.judged.end.lost):
         missing = NO_MANIFEST.search(calm.output)
     if missing:
@@ -277,7 +294,7 @@ def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
 
 
 def require_changes(path: Path, calm: ScriptRun) -> None:
-    """Raise :class:`BadInput` if the program changed nothing, because such a run cannot evaluate it."""
+    """Raise :class:`BadInput` if the fault-free run ``calm`` changed nothing, because there is then nothing to test."""
     if not calm.changes and (calm.code or not calm.failures):
         ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
         why = " ".join(calm.output.split())[-200:] or "it printed nothing"
@@ -289,10 +306,10 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
 def build_script_case(
     path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "", notify: Notify = discard
 ) -> Case:
-    """Return a case on the cluster that the script was written for, falling back to ``spec``.
+    """Return a test case on the cluster that the script was written for, or on ``spec`` if that cannot be inferred.
 
-    Node names in variables are discovered by running the script. If it uses a node that the lab lacks, it is rerun on a
-    lab with that node. ``verb`` selects one procedure of a runbook.
+    A script may compute node names at run time, so it is also run to discover them. If it uses a node that the lab
+    lacks, it is rerun on a lab with that node. ``verb`` selects one procedure of a runbook.
     """
     inferred, node_commands = infer_program_cluster(path, spec, arguments, verb=verb), list[str]()
     for _ in range(6 if not spec.nodes and may_hide_node_names(path, inferred) else 0):
@@ -316,9 +333,10 @@ def build_script_case(
 
 
 def enumerate_script_faults(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFault]:
-    """Return every fault at every injection point of every change, in an order determined by ``seed``.
+    """Return all single faults for a script that makes ``changes`` changes to the cluster ``spec``.
 
-    The first entries cover all changes and as many fault types as possible.
+    Each fault type is injected on each member before, during and after each change. The list is ordered so that its
+    first entries already cover all changes and as many fault types as possible.
     """
     members = spec.node_names()[: spec.members]
     cases = [
@@ -452,9 +470,12 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
 # Lint findings for a run, and attribution of a failure to a source line.
 
 LATENT_RULES = ("FILES-EARLY", "FIRST-MOVED", "LABEL-RETURNS", "NEW-FIRST")
-"""Rules for changes that are harmful only in combination with a fault. They also apply to a run that passed."""
+"""The lint rules for mistakes that do harm only if a fault also occurs.
+
+A fault-free run cannot expose such a mistake, so these rules apply even if the run passed.
+"""
 HEALTH_CHECK_RULES = {"KICK-HEALTH": steps.Kick, "ADD-HEALTH": steps.Label}
-"""Rules that require a member health check, and the step that the check must precede."""
+"""The lint rules that require a check of the members' health, each with the type of step that must wait for it."""
 
 
 def lint_script_run(
@@ -498,13 +519,16 @@ def lint_script_run(
 
 
 def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]:
-    """Lint the script's source against the cluster of the run. Ignore lines that lint cannot parse."""
+    """Lint the script's source code against the cluster on which the run ``baseline`` started.
+
+    Lines that lint cannot parse are not reported, because the run has executed them.
+    """
     with suppress(BadInput):
         written = runbook.infer_clusters(subject.data, subject.file)
         observed = runbook_from_run(subject, baseline)
         for inferred in written:
             if observed is not None and len(written) > 1 and inferred.verb != observed.verb:
-                continue  # This branch did not run.
+                continue  # The file has several procedures, and the run executed a different one.
             node = observed.node.name if observed is not None and observed.verb == inferred.verb else ""
             procedures = runbook.read_runbook(subject.data, subject.file, baseline.first, node, lab=True)
             read = next(other for other in procedures if other.line == inferred.line)
@@ -515,9 +539,10 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
 
 
 def runbook_from_run(subject: Subject, ran: ScriptRun) -> Runbook | None:
-    """Convert a run's changes to a runbook, using change numbers as line numbers.
+    """Convert the cluster changes of the run ``ran`` to a runbook that lint can check.
 
-    Return None unless the run removes, adds or replaces exactly one node.
+    The line number of each step is the 1-based position of its change in the run. Return None unless the run removes,
+    adds or replaces exactly one node.
     """
     observed, view = [step for _, step in ran.made], ran.first
     old = {step.node for step in observed if isinstance(step, steps.Unlabel)}
@@ -574,11 +599,12 @@ def check_missing_timeout(subject: Subject, asked: RecordedRequest) -> LintFindi
 def find_causing_change(
     subject: Subject, spec: ClusterSpec, ran: ScriptRun, again: RerunCallback
 ) -> RecordedRequest | None:
-    """Return the change that caused the fault-free run ``ran`` to fail.
+    """Return the cluster change that caused the fault-free run ``ran`` to fail, or None if there is no candidate.
 
-    Prefer a kick that matches no server, then the first mistake that lint detects. Otherwise, if quorum was lost, rerun
-    the program and stop it one script line earlier, up to three times. Blame the earliest change after which quorum is
-    still lost.
+    Prefer a kick that matches no server, then the first mistake that lint detects. Otherwise, start from the last
+    change before the failure. If quorum was lost, an earlier change may be the real cause. The callback ``again`` then
+    reruns the program, stopping one script line earlier each time, up to three times. The result is the earliest change
+    after which quorum is still lost.
     """
     blamed, procedure = ran.suspect_change, runbook_from_run(subject, ran)
     if blamed is None or not ran.has_harmed_cluster or (ran.mistake and ran.mistake.change == blamed.number):

@@ -103,9 +103,10 @@ def gate_runbook(
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     notify: Notify = discard,
 ) -> GateResult:
-    """Interpret a procedure that lint has parsed, in all stages and on all applicable clusters.
+    """Run the gate on a runbook that lint has parsed, by executing its commands in the built-in interpreter.
 
-    Raise :class:`BadInput` if it changes nothing.
+    The runbook is tested with and without faults on every test cluster that it applies to. Raise :class:`BadInput` if
+    it changes nothing.
     """
     shapes, skipped = select_applicable_clusters(subject, settings.profiles)
     script = Script.from_procedure(Path(subject.file), subject.data, subject.verb)
@@ -167,7 +168,11 @@ def _to_script_case(steps: Case) -> Case:
 
 
 class _ScriptRunner:
-    """Runs one file. The ``first`` run uses the fault-free ``case`` and discovers the file's changes."""
+    """Runs the gate's test cases for one script or runbook.
+
+    The constructor runs the fault-free test case ``case`` and stores the result in ``first``. That run reveals the
+    changes that the script makes to the cluster, which are the points at which faults are injected.
+    """
 
     def __init__(self, subject: Subject, script: Script, case: Case, settings: GateSettings, notify: Notify) -> None:
         self._subject, self._script, self._settings, self._started_at = subject, script, settings, settings.clock()
@@ -180,9 +185,9 @@ class _ScriptRunner:
         """Whether a fault-free run has failed. No further cases are started after that."""
 
     def generate_fault_cases(self, fault_free_cases: Sequence[StageCase]) -> Iterator[StageCase]:
-        """Yield a test case for each fault, each change that the script makes, and each cluster size.
+        """Yield a test case for each combination of fault, cluster change made by the script, and cluster size.
 
-        The clusters come from the fault-free cases ``fault_free_cases``. Clusters of the same size take turns.
+        The clusters are taken from ``fault_free_cases``. If several have the same size, the cases rotate among them.
         """
         changes, sizes = (
             len(self.first.changes),
@@ -202,9 +207,10 @@ class _ScriptRunner:
                 yield StageCase("faults", stage_case.variant, case, changes * len(FAULTS))
 
     def add_branch_findings(self, result: GateResult, spec: ClusterSpec | None) -> None:
-        """Add the findings for commands that no run reached, unless ``result`` has already failed.
+        """Check the script's commands that no run executed, and add the findings to ``result`` unless it has failed.
 
-        ``spec`` is the cluster for further runs, or None if the file cannot be run as written.
+        To reach these commands, the script is run on broken variants of the cluster ``spec``. Pass None if the file
+        cannot be run as written.
         """
         subject, runs = self._subject, [self.first, *self._results.values()]
         if result.verdict != FAILED and self.first.misled == inf and not self._settings.should_stop():
@@ -214,10 +220,10 @@ class _ScriptRunner:
             result.findings += report.findings
 
     def change_at(self, planned_fault: PlannedFault, lines: Sequence[int]) -> int:
-        """Return the number of the script's change at which to inject ``planned_fault``, a fault that is defined by a
-        plan step.
+        """Translate the step number of ``planned_fault`` to the number of the script's corresponding cluster change.
 
-        ``lines`` gives the source line of each step. Return 0 for a fault before the first step.
+        Faults are injected into a plan by step, but into a script by change. ``lines`` gives the source line of each
+        step. Return 0 for a fault before the first step.
         """
         if (planned_fault.step, planned_fault.position) == (1, Position.BEFORE):
             return 0
@@ -229,9 +235,10 @@ class _ScriptRunner:
         return next(later, len(self.first.changes))
 
     def replay_failure(self, failure: FailureMode, lines: Sequence[int]) -> FailureMode:
-        """Return the failure ``failure`` with the result of a replay on real servers, if a replay is possible.
+        """Return ``failure`` with the result of a replay on real servers, or unchanged if it cannot be replayed.
 
-        The interpreter cannot run on the real servers' clock, so the replay uses the steps parsed from the same lines.
+        The built-in interpreter runs only in simulated time. The replay therefore executes the plan steps that lint
+        parsed from the script. ``lines`` gives the source line of each step.
         """
         case, hits = failure.shortest_run.case, list[PlannedFault]()
         for hit in case.hits:
@@ -246,9 +253,9 @@ class _ScriptRunner:
         return failure
 
     def run_stages(self, on_progress: GateProgressCallback, *stages: GateStage) -> GateResult:
-        """Run ``stages`` and return the result, with only the findings that come from runs.
+        """Run the test cases of ``stages`` and return the result. The caller adds the lint findings for the source.
 
-        The first case of ``stages`` must be the case of ``self.first``, whose result is reused.
+        The first test case must be the one that the constructor ran, because its result is reused.
         """
         subject, runs = self._subject, StageRunner(stages, self._settings, on_progress, self._started_at)
         runs.run_cases(self._summaries)

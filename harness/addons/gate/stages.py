@@ -149,7 +149,10 @@ def generate_single_fault_cases(subject: Subject, variants: Sequence[ClusterVari
 
 
 def generate_fault_pair_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
-    """Yield test cases with two faults each, sampled as a covering array instead of trying every combination."""
+    """Yield test cases with two faults each.
+
+    There are too many combinations to try them all, so they are sampled with a covering array (combinatorial testing).
+    """
 
     def cases_for(shape: ClusterVariant) -> Iterator[StageCase]:
         case = subject.case(shape)
@@ -189,8 +192,9 @@ def partition_clusters(
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
     """Split ``variants`` into the clusters on which to run the procedure, and the skipped clusters with the reason.
 
-    A cluster is skipped if the procedure does not apply to it or the plan's preflight checks refuse it. If a Python
-    procedure is refused where ovnswap's own is allowed, the cluster is kept, so that the gate fails there.
+    A cluster is skipped if the procedure does not apply to it, or if the plan's preflight checks refuse it. There is
+    one exception. If a user's Python procedure is refused on a cluster where ovnswap's own procedure is allowed, the
+    user's procedure is at fault. That cluster is kept, so that the gate fails on it.
     """
     applicable: list[ClusterVariant] = []
     skipped: list[tuple[ClusterVariant, str]] = []
@@ -204,7 +208,7 @@ def partition_clusters(
         if plan.refusals and not subject.causes_refusal(shape):
             check = plan.refusals[0]
             skipped.append((shape, f"refused: {check.id}: {check.seen}"))
-        # A repair kicks a member but leaves it in NODE_IPS, which triggers the integrity check of these releases.
+        # A repair kicks a member but leaves it in NODE_IPS. In these releases, the leader then deletes its database.
         elif subject.verb == PlanVerb.REPAIR and kicks and release in INTEGRITY_CHECK_RELEASES:
             why = (
                 f"Kube-OVN {release} deletes a database that has fewer members than NODE_IPS lists, so upgrade "
@@ -219,8 +223,9 @@ def partition_clusters(
 def select_applicable_clusters(
     subject: Subject, profiles: Sequence[Versions]
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
-    """Apply :func:`partition_clusters` to all of a subject's clusters. Raise :class:`OvnswapError` if none is
-    applicable.
+    """Return the test clusters on which the procedure ``subject`` can run, and the skipped clusters with the reason.
+
+    Raise :class:`OvnswapError` if it can run on none of them.
     """
     applicable, skipped = partition_clusters(subject, subject.select_clusters(profiles))
     if not applicable:

@@ -1,4 +1,7 @@
-"""The subject of the gate: a procedure from a file or selected by name, and its plan for a given cluster."""
+"""The procedure that the gate tests (the subject), and its plan for a given cluster.
+
+The subject comes from a file, or is a built-in or Python procedure that is selected by name.
+"""
 
 from __future__ import annotations
 
@@ -80,11 +83,11 @@ class Subject:
     first_untestable_line: int = 0
     """The first line from which the file cannot be tested, or 0 if the whole file can be tested."""
     runs_in_lab: bool = False
-    """Whether the runbook should run in a lab, which may be able to execute the lines that cannot be simulated."""
+    """Whether the runbook has lines that lint cannot simulate, but that a lab may be able to execute."""
     arguments: tuple[str, ...] = ()
     """The command-line arguments of a program."""
     example_cluster: InferredCluster | None = None
-    """The example cluster that the file describes, if the procedure also applies to other clusters."""
+    """The cluster inferred from the file's node names, if these are only examples and the procedure is generic."""
     function: PythonProcedure | None = None
     """The code of a Python procedure."""
     saved_plan: tuple[Plan, tuple[int, ...]] | None = None
@@ -109,15 +112,15 @@ class Subject:
     def select_clusters(self, profiles: Sequence[Versions] = VERSION_PROFILES) -> list[ClusterVariant]:
         """Return the clusters on which to test the procedure.
 
-        A runbook for a specific node and cluster is tested only on that cluster. It runs both with the first node of
-        NODE_IPS and with another member as the leader.
+        A runbook for a specific node and cluster is tested only on that cluster, in two variants. In one, the first
+        node of NODE_IPS is the leader. In the other, a different member is.
         """
         variants: list[ClusterVariant] = []
         if not self.is_cluster_specific:
             for shape in cluster_variants(self.verb, self.member_counts, profiles, self.base):
                 variants.append(shape)
                 if self.example_cluster is not None and self.example_cluster.spec.members == shape.members:
-                    # Use the file's own nodes if its target node has the required role.
+                    # Prefer the example nodes that the file names, if its target node has the role to be tested.
                     example_variant = replace(shape, base=self.example_cluster.spec)
                     if (
                         shape.target_role == NEW
@@ -165,8 +168,9 @@ class Subject:
             return build_plan(case.wanted, view, lab.files), view
 
     def causes_refusal(self, variant: ClusterVariant) -> bool:
-        """Return whether this Python procedure is refused on the cluster ``variant``, although ovnswap's own is
-        allowed.
+        """Return whether the user's Python procedure is itself the reason why its plan is refused on ``variant``.
+
+        That is the case if the preflight checks allow ovnswap's own procedure on the same cluster.
         """
         case = self.case(variant)
         if not is_python_procedure(case.wanted.procedure):
@@ -205,7 +209,10 @@ class Subject:
             return lab.view()
 
     def read(self, view: ClusterView, node: str) -> Runbook:
-        """Parse the file's procedure for ``node`` in the lab ``view``. Raise :class:`BadInput` if that fails."""
+        """Parse the file's procedure for the target ``node`` in the cluster ``view``.
+
+        Raise :class:`BadInput` if it cannot be parsed.
+        """
         is_user_cluster = bool(self.cluster_files) and {member.name for member in view.nodes} == set(
             self.base.node_names()
         )
@@ -213,7 +220,10 @@ class Subject:
         return next(procedure for procedure in procedures if (procedure.verb, procedure.line) == (self.verb, self.line))
 
     def bind(self, view: ClusterView, node: str) -> PlanRequest:
-        """Bind the procedure to ``node`` in ``view``. Raise :class:`BadInput` if it does not apply there."""
+        """Return the request to run this procedure on ``node`` in the cluster ``view``.
+
+        Raise :class:`BadInput` if the procedure does not apply there.
+        """
         if self.procedure:
             spare = _find_spare_node(view) if self.verb == PlanVerb.REPLACE else ""
             return PlanRequest(self.procedure, self.verb, node, spare, function=self.function)
@@ -239,8 +249,8 @@ def translate_plan(plan: Plan, view: ClusterView, node: str) -> Plan:
 def request_for_plan(plan: Plan, view: ClusterView) -> PlanRequest:
     """Return a request that models how an operator would use ``plan`` on the cluster in ``view``.
 
-    If ``ovnswap plan`` generates the same plan, it is regenerated after an interruption. Any other plan can only be
-    rerun unchanged.
+    If ``ovnswap plan`` generates the same plan, the operator can generate a new plan after an interruption, and the
+    request does so too. Any other plan can only be rerun unchanged.
     """
     request = PlanRequest.from_plan(plan)
     try:
@@ -251,7 +261,10 @@ def request_for_plan(plan: Plan, view: ClusterView) -> PlanRequest:
 
 
 def plan_to_runbook(plan: Plan, view: ClusterView, name: str, lines: Sequence[int] = ()) -> Runbook:
-    """Convert a plan to a runbook for lint. Use step numbers as lines unless ``lines`` has one entry per step."""
+    """Convert a plan to a runbook that lint can check.
+
+    ``lines`` gives the source line of each step. If it does not have one entry per step, the step numbers are used.
+    """
     lines = lines if len(lines) == len(plan.steps) else range(1, len(plan.steps) + 1)
     steps = tuple(RunbookStep(step, line, step.title) for step, line in zip(plan.steps, lines, strict=True))
     node = view.node(plan.target.node)
@@ -263,9 +276,10 @@ def plan_to_runbook(plan: Plan, view: ClusterView, name: str, lines: Sequence[in
 def built_in_subjects(
     text: str, sizes: tuple[int, ...] = (), base: ClusterSpec = DEFAULT_SPEC, cluster_files: tuple[str, ...] = ()
 ) -> list[Subject]:
-    """Return the subjects for a built-in name such as ``guarded`` or ``documented:remove``.
+    """Return one procedure to test for each operation that the built-in name ``text`` selects.
 
-    See :func:`subjects_from_file` for ``base`` and ``cluster_files``.
+    For example, ``guarded`` selects remove, add and replace, and ``documented:remove`` selects only remove. If ``base``
+    has nodes, it is the cluster to test on, and ``cluster_files`` lists the files that describe it.
     """
     matches = match_built_in_procedures(text)
     return [
@@ -277,7 +291,7 @@ def built_in_subjects(
 def subject_from_function(
     function: PythonProcedure, verb: str, sizes: tuple[int, ...], base: ClusterSpec, cluster_files: tuple[str, ...]
 ) -> Subject:
-    """Return the subject for a Python procedure. Import it now, so that an error is reported before the first run."""
+    """Wrap a user's Python procedure for testing. Import it now, so that errors are reported before the first run."""
     verb = function.resolve_verb(verb)
     function.accepts_options(verb)
     return Subject(
@@ -294,7 +308,10 @@ def subject_from_function(
 def subject_from_saved_plan(
     plan: Plan, data: bytes, name: str, base: ClusterSpec, cluster_files: tuple[str, ...]
 ) -> Subject:
-    """Return the subject for ``plan``, which was read from the JSON or YAML in ``data``."""
+    """Wrap a saved plan for testing. ``data`` is the JSON or YAML from which ``plan`` was read.
+
+    Raise :class:`BadInput` if the plan was refused when it was saved, or if the gate does not support its operation.
+    """
     if plan.refusals:
         check = plan.refusals[0]
         why = f"{check.id}: {check.seen}"
@@ -380,7 +397,10 @@ def lint_parsable_parts(data: bytes, name: str) -> Iterator[LintFinding]:
 
 
 def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
-    """Yield a subject for each procedure in ``file``. Parse each one now to report errors before any run."""
+    """Yield a :class:`Subject` for each procedure in the runbook ``file``.
+
+    Each procedure is parsed immediately, so that errors are reported before the first run.
+    """
     written = runbook.infer_clusters(file.data, file.file, file.verb)
     for inferred in written:
         label = f"{file.file}: {inferred.verb}" if len(written) > 1 else file.file
@@ -404,7 +424,7 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
             raise BadInput(seen, todo=f"pass --node with one of: {', '.join(subject.base.node_names())}")
         view = subject.view(subject.default_cluster)
         procedure = subject.read(view, subject.node or node or default_target_node(inferred.verb, view))
-        procedure.simulated_plan()  # Raises an error that names the line that cannot be parsed.
+        procedure.simulated_plan()  # Called only for validation: it raises an error if a line cannot be parsed.
         subject.first_untestable_line = procedure.first_unsimulated_line
         is_manual = any(
             command.why == UNKNOWN_HOST or re.search(r"\b(?:edit|vim?|nano)\b", command.text)

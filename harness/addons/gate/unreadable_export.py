@@ -11,9 +11,10 @@ from harness.addons.runbooks.lint.rules import unrecognized_line_findings
 
 
 def reject_unreadable_export(data: bytes, name: str) -> GateResult | None:
-    """Return a failed result with a finding for each edit that is not understood, or None if there is no such edit.
+    """Fail an exported plan that was edited in a way that ovnswap does not understand.
 
-    Nothing is run, because a run without the edit would say nothing about the file.
+    Return a failed result with one finding for each such edit, or None if there is none. The plan is not run, because a
+    run that ignored the edit would say nothing about the edited file.
     """
     text = source_file.decode(data, name)
     if (export := plan_export.read_export(text, None)) is not None:

@@ -1,8 +1,11 @@
-"""The clusters and faults used to test a mutant.
+"""The clusters and faults used to test a mutant, which is a procedure with one injected bug.
 
-The default cluster comes first. The others exercise steps that have little effect there. In one, the old node is first
-in NODE_IPS and its pod became Ready last. In another, the old node is already down and the operator pauses after each
-command. A third runs a release that does not restart ovs-ovn pods automatically.
+Every mutant is tested on a default cluster first. Some steps have little effect there, so three other clusters exercise
+them:
+
+- The node to remove is first in NODE_IPS, and its pod became Ready last.
+- The node to remove is already down, and the operator pauses after each command.
+- The Kube-OVN release does not restart ovs-ovn pods automatically.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ from harness.rehearsal.lab_setup import open_lab
 NODE_FAULTS = ("pause", "partition", "crash", "restart", "node-loss")
 OPERATOR_FAULTS = ("reset", "stale-view", "lost-answer", "operator-dies")
 MAX_TARGETED_RUNS = 45
-"""The maximum number of targeted single-fault runs for a mutant on each cluster."""
+"""The maximum number of runs, per mutant and cluster, that inject one fault at or just after the mutated step."""
 SEED = 7
 MEMBER_COUNTS_BY_PROCEDURE = {
     "guarded": {"remove": 3, "add": 3, "replace": 3},
@@ -49,7 +52,10 @@ DEFAULT_CLUSTER, FIRST_LISTED_CLUSTER, DEAD_NODE_CLUSTER, OLD_RELEASE_CLUSTER = 
 ON_DELETE_RELEASE = "v1.11.17"
 """A Kube-OVN release whose ovs-ovn pods are updated only when they are deleted."""
 PROBE_FAILURE_LEAD_STEPS = 3
-"""The number of steps by which a probe failure precedes a check, so that Kubernetes detects it in time."""
+"""How many steps before a mutated scale-down a pod's readiness probe starts to fail.
+
+The head start gives Kubernetes time to mark the pod as not Ready.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +69,7 @@ class MutantCluster:
 
 
 def default_mutant_case(subject: Subject) -> Case:
-    """Return the default case, which targets a follower or, for an addition, a new node."""
+    """Return the fault-free test case on the default cluster. It removes or replaces a follower, or adds a new node."""
     size = (
         subject.member_counts[0]
         if subject.member_counts
@@ -106,9 +112,10 @@ def _build_cluster(name: str, case: Case) -> MutantCluster:
 
 
 def translate_mutation(mutation: str, default_plan: Plan, plan: Plan) -> str:
-    """Return the mutation of ``plan`` that corresponds to ``mutation`` of the default cluster's plan, ``default_plan``.
+    """Translate ``mutation``, which names a step of ``default_plan``, so that it names the same step of ``plan``.
 
-    Steps are matched by key, or else by their order among the steps of the same type. Return "" if no step matches.
+    Use the step with the same type and parameters if ``plan`` has one. Otherwise, match the steps of that type by their
+    order. Return "" if the two plans have different numbers of them.
     """
     kind, _, key = mutation.partition(" ")
     if key in mutations.make_step_keys(plan):
@@ -153,25 +160,30 @@ def mutated_step_number(plan: Plan, mutation: str) -> int:
 
 
 def generate_mutant_cases(cluster: MutantCluster, mutation: str) -> Iterator[Case]:
-    """Yield unmutated cases for a mutant: fault-free cases first, then faults that exercise the changed step."""
+    """Yield the test cases for ``mutation``: fault-free cases first, then faults that exercise the mutated step.
+
+    The mutation is not yet applied to the cases, so they can also run the original procedure for comparison.
+    """
     step = mutated_step_number(cluster.plan, mutation)
     if cluster.name == DEFAULT_CLUSTER:
         yield replace(cluster.case, seed=None)
     yield cluster.case
-    # Some steps matter only in the following special cases.
+    # Some steps or precondition checks matter only under a specific fault, so try those faults first.
     kind, mutated = mutation.partition(" ")[0], cluster.plan.steps[step - 1]
     if kind == "unchecked":
         # A second operator completes the whole procedure while the first one pauses.
         operator_faults = (PlannedFault(step, Position.BEFORE, name) for name in ("second-operator", "operator-pauses"))
         yield _with_faults(cluster, *operator_faults)
     if kind == "unchecked" and isinstance(mutated, Remove):
-        # The second kick waits for unresponsive members only if quorum is at risk, which may require two of them.
+        # The kick from the second database ignores unresponsive members unless quorum is at risk. That can take two of
+        # them, so pause two of the remaining nodes.
         staying = [node for node in _running_nodes(cluster) if node != cluster.case.wanted.node]
         yield _with_faults(cluster, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
     if isinstance(mutated, AwaitClients) or (isinstance(mutated, SetEnv) and mutated.variable == "OVN_DB_IPS"):
         yield _with_faults(cluster, PlannedFault(step, Position.BEFORE, "helm"))
     if isinstance(mutated, ScaleIn) and step > PROBE_FAILURE_LEAD_STEPS:
-        # Scaling removes a pod that is not Ready, even if its server is healthy.
+        # A scale-down first deletes a pod that is not Ready, even if its server is healthy. Make each pod in turn fail
+        # its readiness probe.
         for node in _running_nodes(cluster):
             yield _with_faults(
                 cluster, PlannedFault(step - PROBE_FAILURE_LEAD_STEPS, Position.BEFORE, "says-unready", node)

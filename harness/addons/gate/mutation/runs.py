@@ -1,7 +1,8 @@
-"""Run mutants and compare them with the original procedure.
+"""Run mutants (procedures with one injected bug) and compare them with the original procedure.
 
-A mutant is killed if its outcome or metrics are worse than the original's in the same case, or if a step violates its
-contract (:mod:`harness.rehearsal.step_contracts`). The failure must also recur with other random seeds.
+A mutant is killed, which means detected, if its outcome or metrics are worse than the original's in the same test case.
+It is also killed if a step acts while its precondition is false, or is reported as done too early
+(:mod:`harness.rehearsal.step_contracts`). The failure must recur with other random seeds.
 """
 
 from __future__ import annotations
@@ -50,31 +51,43 @@ class MutantResult:
 
 
 CONFIRMATION_RUNS = 6
-"""The number of runs that test an equivalence claim. Most have a fault at the mutated step or the next one."""
+"""The number of runs that test whether a mutant presumed to be harmless really behaves like the original.
+
+Most of these runs have a fault at the mutated step or the next one.
+"""
 MIN_RECURRENCES, RECURRENCE_SEEDS = 2, (11, 12, 13)
 """A failure kills a mutant only if it recurs with at least ``MIN_RECURRENCES`` of the seeds in ``RECURRENCE_SEEDS``.
 
 A mutation also shifts random delays, so a single failure may be a coincidence.
 """
 FIRST_PASS_DEFAULT_RUNS, FIRST_PASS_OTHER_RUNS = 14, 4
-"""The number of first-pass runs on the default cluster and on each other cluster. They account for most kills."""
+"""The number of runs that a mutant gets at first, on the default cluster and on each other cluster.
+
+These runs detect most mutants. Only the undetected mutants get the remaining runs.
+"""
 MAX_STALL_GROWTH = 18.0
-"""The stall increase that kills a mutant, in simulated seconds. It equals the longest election (ovsdb/raft.c)."""
+"""A mutant is detected if its longest write stall exceeds the original's by more than this many simulated seconds.
+
+The value equals the longest election (ovsdb/raft.c).
+"""
 
 MutantClusters = tuple[MutantCluster, ...]
 """The clusters on which a mutant is tested, with the default cluster first."""
 ClusterCase = tuple[MutantCluster, Case]
-"""A cluster and an unmutated case on it."""
+"""A cluster and a test case for it. The mutation is not yet applied to the case."""
 
 
 def run_mutant(item: tuple[MutantClusters, str]) -> MutantResult:
-    """Run a mutant's cases until one of them kills it."""
+    """Run a mutant's test cases until one detects it. ``item`` holds the test clusters and the mutation."""
     result = run_first_pass(item)
     return run_remaining_cases((item[0], result)) if result.outcome in (SURVIVED, EQUIVALENT) else result
 
 
 def run_first_pass(item: tuple[MutantClusters, str]) -> MutantResult:
-    """Run only the first few test cases on each cluster. These cases kill most mutants."""
+    """Run a mutant on only the first few test cases of each cluster, which detect most mutants.
+
+    ``item`` holds the test clusters and the mutation.
+    """
     clusters, mutation = item
     return _evaluate_mutant(
         clusters,
@@ -84,7 +97,10 @@ def run_first_pass(item: tuple[MutantClusters, str]) -> MutantResult:
 
 
 def run_remaining_cases(item: tuple[MutantClusters, MutantResult]) -> MutantResult:
-    """Run the remaining cases for a mutant that survived the first pass."""
+    """Run the remaining test cases for a mutant that :func:`run_first_pass` did not detect.
+
+    ``item`` holds the test clusters and the result of that first pass.
+    """
     clusters, before = item
     return _evaluate_mutant(
         clusters, before.mutation, islice(_generate_cases(clusters, before.mutation), before.runs, None), before
@@ -114,10 +130,10 @@ def _evaluate_mutant(
     *,
     compares: bool = True,
 ) -> MutantResult:
-    """Run a mutant on the test cases ``runs`` until one kills it, continuing from the earlier result ``before``.
+    """Run a mutant on the test cases ``runs`` until one detects it. ``before`` is the result of its earlier runs.
 
-    If ``compares`` is true, a mutant that repeats a step counts as equivalent if it always sends the same commands as
-    the original procedure.
+    If ``compares`` is true, a mutant that repeats a step is also compared with the original procedure command by
+    command. It counts as equivalent if both send the same commands in every run.
     """
     default, count = clusters[0], before.runs if before is not None else 0
     is_equivalent = compares and mutation.startswith("twice ") and (before is None or before.outcome == EQUIVALENT)
@@ -160,7 +176,7 @@ def sample_runs(runs: list[ClusterCase], sample_size: int) -> list[ClusterCase]:
 
 
 def run_mutant_case(cluster: MutantCluster, base: Case, mutation: str) -> tuple[str, str]:
-    """Run the mutant in the case ``base`` and return the result of :func:`evaluate_mutant_run`."""
+    """Run the test case ``base`` with ``mutation`` applied. Return how and why it detects the mutant, or ("", "")."""
     return evaluate_mutant_run(single_run.run(apply_mutation(cluster, base, mutation)), base)
 
 
@@ -177,7 +193,11 @@ def is_reproducible(cluster: MutantCluster, base: Case, mutation: str) -> bool:
 
 
 def evaluate_mutant_run(summary: RunSummary, base: Case) -> tuple[str, str]:
-    """Return how and why the run ``summary`` kills its mutant, or ("", "") if the original procedure does no better."""
+    """Return how and why the mutant's run ``summary`` detects the injected bug, or ("", "") if it does not.
+
+    The run is compared with the original procedure's run of the test case ``base``. A problem that occurs in both runs
+    does not count.
+    """
     if base.hits and not (summary.has_failed or summary.broken or summary.lowest < 0):
         # The mutant passed, so there is no need to run the original procedure for comparison.
         return "", ""

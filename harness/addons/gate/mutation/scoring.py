@@ -1,8 +1,9 @@
-"""Compute the gate's mutation score, and record how each mutant was killed or that it survived.
+"""Compute the gate's mutation score, which is the percentage of injected bugs that the gate detects.
 
-Each mutant is linted first, and a new finding kills it. Otherwise, it runs on the clusters of
-:mod:`harness.addons.gate.mutation.clusters` and is evaluated by :mod:`harness.addons.gate.mutation.runs`. A surviving
-mutant is either equivalent or reveals a gap in the gate.
+A mutant is a procedure with one injected bug, and it is killed if the gate detects the bug. Each mutant is linted
+first, and a new finding kills it. Otherwise, it runs on the clusters of :mod:`harness.addons.gate.mutation.clusters`
+and is evaluated by :mod:`harness.addons.gate.mutation.runs`. A mutant that survives either behaves like the original
+procedure (it is equivalent), or reveals a gap in the gate.
 """
 
 from __future__ import annotations
@@ -41,14 +42,14 @@ T = TypeVar("T")
 
 
 def explain_equivalence(plan: Plan, mutation: str, members: int) -> str:
-    """Return the reason why a mutant is equivalent to ``plan``, or "" if none is known.
+    """Return why ``mutation`` does not change the behavior of ``plan``, or "" if no such reason is known.
 
-    ``members`` is the initial cluster size. Adjacent steps can be swapped if neither writes state that the other reads
-    or writes. A step can be repeated if it first checks for the state that it has just established. An existence check
-    can be dropped because the API server rejects the same request.
+    ``members`` is the initial cluster size. For example, adjacent steps can be swapped if neither writes state that the
+    other reads or writes. A step can be repeated if it first checks for the state that it has just established. An
+    existence check can be dropped because the API server rejects the same request.
 
     These arguments are not proofs, so :func:`harness.addons.gate.mutation.runs.confirm_equivalence` also runs each such
-    mutant. A worse result refutes the claim.
+    mutant. A worse result than the original's refutes the argument.
     """
     kind, _, key = mutation.partition(" ")
     at = mutations.make_step_keys(plan).index(key)
@@ -67,7 +68,8 @@ def explain_equivalence(plan: Plan, mutation: str, members: int) -> str:
             "leader is enough"
         )
     if kind == "reversed" and isinstance(step, SetEnv) and step.workload != CENTRAL:
-        # ConfirmEnd also checks the address order, so it detects this mutant unless the value is set again first.
+        # The reversed order does not matter to clients, but a ConfirmEnd step checks it. The mutant is therefore not
+        # equivalent if such a step follows before the workload's variables are set again.
         env_steps = [other for other in plan.steps if isinstance(other, SetEnv) and other.workload == step.workload]
         ends = (other for other in plan.steps[at + 1 :] if isinstance(other, ConfirmEnd) or other in env_steps)
         if not isinstance(next(ends, None), ConfirmEnd):
@@ -82,7 +84,10 @@ def explain_equivalence(plan: Plan, mutation: str, members: int) -> str:
 
 
 MIN_SCORE_PERCENT = 95.0
-"""The percentage of non-equivalent mutants that must be killed, and of requested mutants that must be tested."""
+"""The minimum mutation score: the percentage of behavior-changing mutants that the gate must detect.
+
+If testing stops early, the score is also inconclusive unless this percentage of the requested mutants was tested.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +148,10 @@ def evaluate_mutants(
 
 
 def evaluate_without_running(default_cluster: MutantCluster, mutation: str) -> MutantResult | None:
-    """Return a result if lint kills the mutant or it is known to be equivalent. Return None if it must be run."""
+    """Return the mutant's result if lint detects it, or if it is known to behave like the original procedure.
+
+    Return None if only running the mutant can decide.
+    """
     view = default_cluster.view
     plan = replace(default_cluster.plan, exported_steps=default_cluster.plan.steps)
     mutant = mutations.unwrap_steps(mutations.apply_mutation(plan, mutation, view))
@@ -180,7 +188,7 @@ def score_plan_mutants(
     stopped: StopPredicate = worker_pool.never,
     on_progress: MutantProgressCallback = lambda _found, _of: None,
 ) -> MutationScore:
-    """Test a subject's mutants within the time budget and return the score."""
+    """Test the mutants of the plan ``subject`` within the time budget, and return the mutation score."""
     clusters = mutant_clusters(subject)
     total = sum(1 for _ in mutations.list_mutations(clusters[0].plan, clusters[0].view))
     is_expired = partial(replace(settings, should_stop=stopped).is_expired, settings.clock())

@@ -28,7 +28,10 @@ SYNTAX_ERROR = re.compile(r"(?i)syntax *error|unexpected|missing separator")
 
 
 def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
-    """Yield two named mutants for each of ``lines``: one drops the line, and one swaps it with the next line."""
+    """Yield two mutants of the script ``data`` for each line number in ``lines``, as (name, content) pairs.
+
+    The first mutant replaces the line with the statement ``no_op``. The second swaps the line with the next one.
+    """
     source_lines = data.decode(errors="replace").splitlines(keepends=True)
     for at in lines:
         line, after = source_lines[at - 1], source_lines[at : at + 1]
@@ -40,9 +43,10 @@ def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterat
 def score_script_mutants(
     subject: Subject, settings: GateSettings, on_progress: MutantProgressCallback, notify: Notify = discard
 ) -> MutationScore:
-    """Score mutants of the lines that change the cluster, within the time budget.
+    """Mutate each line of a program that changes the cluster, and return the share of mutants that the gate detects.
 
-    Raise :class:`BadInput` if the original program cannot run, fails or changes nothing.
+    Testing stops when the time budget runs out. Raise :class:`BadInput` if the original program cannot run, fails or
+    changes nothing.
     """
     is_expired, path = partial(settings.is_expired, settings.clock()), Path(subject.file)
     case = as_is.build_script_case(path, subject.base, None, subject.arguments, notify=notify)

@@ -37,9 +37,10 @@ MAX_MESSAGE_LENGTH = 4000
 
 
 def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
-    """Yield workflow commands for each subject's causes and worst failure, and then for the other findings.
+    """Yield the GitHub workflow commands that annotate the results.
 
-    The order matters, because GitHub shows only ten annotations of a step.
+    GitHub shows only ten annotations of a step, so the most important come first: the root causes and the worst failure
+    of each procedure. The other lint findings follow.
     """
     for result in results:
         yield from (_finding_annotation(result, cause) for cause in result.root_cause_findings)

@@ -29,9 +29,9 @@ MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 
 
 def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -> list[str]:
-    """Return the report lines with each subject's verdict, suggested next command and failures.
+    """Return the lines of the text report: the verdict, suggested next command and failures of each procedure.
 
-    ``details`` adds the event logs and the statistics of each stage.
+    If ``details`` is true, also include the event logs and the statistics of each group of test cases (stage).
     """
     lines = [line for result in results for line in [*_format_subject(result, details=details), ""]]
     more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
@@ -168,7 +168,7 @@ def format_metrics(metrics: GateMetrics) -> list[str]:
 
 
 def max_over_clusters(values_by_variant: Any) -> float:
-    """Return the largest value across all cluster variants."""
+    """Return the largest value of a metric that is keyed by test cluster, or 0 if there are no clusters."""
     return max(values_by_variant.values(), default=0.0)
 
 

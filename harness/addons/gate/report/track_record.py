@@ -17,7 +17,10 @@ FAILING_OUTCOMES = {"stuck", "unsafe"}
 
 TEMPLATE = resources.files(__package__).joinpath("track_record.md").read_text("utf-8")
 HAZARDS_WITHOUT_FAILING_RUN = {int(number): reason for number, reason in re.findall(r"(?m)^- (\d+): (.*)\.$", TEMPLATE)}
-"""Hazards that cause no run to fail, with the reason. Other tests cover them."""
+"""The known hazards that make no rehearsal fail, as a map from the hazard's number to the reason.
+
+Other tests cover these hazards.
+"""
 
 _ISSUE_PATTERN = re.compile(r"(?P<repository>[\w.-]+/[\w.-]+)#(?P<number>\d+)")
 _COMMIT_PATTERN = re.compile(r"ovs (?P<commit>[0-9a-f]{9})")
@@ -64,7 +67,7 @@ def page(entries: Sequence[CorpusEntry], reproduced: object = None) -> str:
 
 
 def hazard_numbers(entry: CorpusEntry) -> list[int]:
-    """Return the numbers of the hazards that ``entry`` demonstrates."""
+    """Return the numbers of the hazards (known mistakes in a procedure) that the corpus entry demonstrates."""
     return [int(match["number"]) for match in map(_HAZARD_PATTERN.fullmatch, entry.sources) if match is not None]
 
 
