@@ -54,7 +54,11 @@ class Certificate:
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A shortest sequence of actions that violates ``broken``. No property in ``judged`` has a shorter one."""
+    """A counterexample: a shortest sequence of ``actions`` that violates a property.
+
+    ``broken`` is the violated property, and ``judged`` lists all properties that were checked. No shorter sequence
+    violates any of them. ``states`` is the number of states that the search had found when it stopped.
+    """
 
     rules: Rules
     bounds: Bounds
@@ -72,9 +76,10 @@ def explore(
     *,
     limit: int | None = None,
 ) -> Certificate | Violation:
-    """Explore the states within ``bounds`` breadth-first, stopping early once ``limit`` states are known.
+    """Search the model's states breadth-first for a violation of one of the properties in ``judged``.
 
-    Return the shortest violation, or a certificate if none is found. Raise ValueError for invalid bounds or rules.
+    The search stays within ``bounds``, and stops early once it has found ``limit`` states. Return the shortest
+    violation, or a :class:`Certificate` if none is found. Raise ValueError for invalid bounds or rules.
     """
     started, model = time.process_time(), MembershipModel(rules, bounds, judged)
     explorer = Explorer(model.canonical_state(model.initial_state()))
@@ -98,7 +103,11 @@ def explore(
 
 
 def _rebuild_steps(model: MembershipModel, path: list[State], violated_property: Property) -> list[ModelTransition]:
-    """Convert a path of canonical states to steps with consistent server names, then add the violating step."""
+    """Return the transitions that follow the states in ``path`` and then violate ``violated_property``.
+
+    The search renames the servers in every state to merge symmetric states. The path is therefore replayed from the
+    initial state, so that each server keeps one name throughout.
+    """
     state, steps = model.initial_state(), []
     for target in path[1:]:
         steps.append(

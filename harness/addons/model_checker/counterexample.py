@@ -91,7 +91,11 @@ def server_names(servers: Sequence[int]) -> str:
 
 
 def describe_steps(model: MembershipModel, steps: list[ModelTransition]) -> tuple[CounterexampleAction, ...]:
-    """Convert steps to actions. If a term has two leaders, assign them disjoint sets of voters."""
+    """Convert the model's transitions ``steps`` to actions that an operator can read.
+
+    The model records only which servers could have voted in an election, so specific voters are chosen here. If a term
+    has two leaders, they get disjoint sets of voters, because a server votes once per term.
+    """
     state, election = model.initial_state(), -1
     actions: list[CounterexampleAction] = []
     for position, step in enumerate(steps):
@@ -114,7 +118,7 @@ def _election_action(move: Move, voters: tuple[int, ...]) -> CounterexampleActio
 
 
 def _minimal_majorities(move: Move) -> Iterator[tuple[int, ...]]:
-    """Yield every minimal majority that would vote for the candidate, including the candidate itself."""
+    """Yield each smallest set of voters that can win the election ``move``. Every set includes the candidate."""
     others = [server for server in servers_in_mask(move.mask) if server != move.server]
     for chosen in combinations(others, majority(move.members) - 1):
         yield move.server, *chosen

@@ -13,21 +13,25 @@ NO_OP, WRITE, CHANGE = range(3)
 
 
 class LogStore:
-    """All logs created so far. Each list is indexed by log number."""
+    """A table of all distinct Raft logs created so far. A log is identified by its number, which indexes each list."""
 
     def __init__(self, servers: int) -> None:
         self.servers = servers
         self.path: list[tuple[int, ...]] = []
-        """The log's prefixes in order of length, from the snapshot alone to the whole log."""
+        """For each log, the numbers of its prefixes in order of length, from the snapshot alone to the whole log."""
         self.terms: list[tuple[int, ...]] = []
         self.configurations: list[tuple[int, ...]] = []
-        """The configuration in effect after each entry."""
+        """For each log, the configuration in effect after each of its entries."""
         self.last_change: list[int] = []
-        """The index of the last configuration entry, or 0 for the snapshot."""
+        """For each log, the index of its last configuration entry, or 0 if only the snapshot has a configuration."""
         self.changes: list[int] = []
         self.writes: list[int] = []
         self.signatures: list[tuple[int, ...]] = []
-        """A signature of the log for each server. Logs that differ only in other servers' names share a signature."""
+        """For each log and server, a number that summarizes the log without naming any other server.
+
+        It covers each entry's term, kind and configuration size, and whether this server is in that configuration.
+        Symmetry reduction sorts the servers by these numbers.
+        """
         self._entry: list[tuple[int, int, int]] = []
         self._numbers: dict[tuple[int, int, int, int], int] = {}
         self._signature_ids: dict[tuple[object, ...], int] = {}

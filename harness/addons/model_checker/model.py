@@ -52,7 +52,10 @@ class Rules:
     change_size: int = 1
     """The maximum number of servers that one change can add or remove."""
     in_force: str = "append"
-    """When a configuration takes effect: on "append", or on "commit", which other servers may learn late or never."""
+    """When a new configuration takes effect: on "append" to the log, or on "commit".
+
+    With "commit", a candidate may not have learned of a commit, so it may use any earlier configuration in its log.
+    """
     own_term_commit: bool = True
     """A leader counts replicas only for entries of its own term. Earlier entries are committed along with those."""
     log_check: bool = True
@@ -100,10 +103,16 @@ class Bounds:
 
 
 State: TypeAlias = tuple[int, ...]
-"""A model state, indexed by the constants below.
+"""A model state, which is a tuple of integers indexed by the constants below.
 
-It holds the longest committed log, the current leader (-1 if none), its possible voters and the number of votes it
-needed. Next are the servers that received entries in this term, the crashed servers, and each server's log.
+- ``COMMITTED``: the longest committed log.
+- ``LEADER``: the leader of the current term, or -1 if there is none.
+- ``VOTERS`` and ``VOTES_NEEDED``: the servers that could have voted for it, and the number of votes it needed.
+- ``RECEIVERS``: the servers that have received entries in this term.
+- ``DOWN``: the crashed servers.
+- ``FIRST_LOG`` onward: each server's log.
+
+Sets of servers are bit masks, and logs are numbers in a ``LogStore``.
 """
 
 COMMITTED, LEADER, VOTERS, VOTES_NEEDED, RECEIVERS, DOWN, FIRST_LOG = range(7)
@@ -151,10 +160,10 @@ def majority(mask: int) -> int:
 
 
 class MembershipModel:
-    """The states and moves allowed by ``rules`` within ``bounds``.
+    """The states and transitions of a Raft cluster that follows ``rules`` and stays within ``bounds``.
 
-    Unless ``judged`` includes :attr:`Property.ONE_LEADER`, the model omits second leaders in a term and the state
-    needed to detect them.
+    ``judged`` lists the properties to check. Unless it includes :attr:`Property.ONE_LEADER`, the model never elects a
+    second leader in a term, and does not track the votes needed to detect one.
     """
 
     def __init__(self, rules: Rules, bounds: Bounds, judged: tuple[Property, ...] = SAFETY) -> None:
@@ -195,7 +204,11 @@ class MembershipModel:
     # -- elections --------------------------------------------------------------------------------------------------
 
     def _effective_configurations(self, log: int, committed: int, *, candidate: bool = False) -> tuple[int, ...]:
-        """Return the configurations that a server with ``log`` may use to count a majority."""
+        """Return the configurations that a server with ``log`` may use to count a majority.
+
+        There is normally one. If configurations take effect on commit, a candidate may use any committed configuration
+        in its log, because it may not know of the later commits.
+        """
         configurations = self.logs.configurations[log]
         if self.rules.in_force == "append":
             return (configurations[-1],)
@@ -241,7 +254,10 @@ class MembershipModel:
             )
 
     def _add_second_leaders(self, state: State, leader: int, transitions: list[ModelTransition]) -> None:
-        """Add the transitions that elect a second leader in this term with votes that the first did not need."""
+        """Add the transitions that elect a second leader in the current term.
+
+        A server votes once per term, so this requires two disjoint majorities: one for each leader.
+        """
         term = self.logs.terms[state[FIRST_LOG + leader]][-1]
         for server, members, voters in self._winnable_elections(state):
             if server == leader or state[RECEIVERS] >> server & 1:
@@ -278,7 +294,10 @@ class MembershipModel:
         return not self.rules.own_term_gate or (committed_length > 0 and terms[committed_length - 1] == terms[-1])
 
     def _add_changes(self, state: State, leader: int, transitions: list[ModelTransition]) -> None:
-        """Add the transitions that change the configuration. A new member already has the leader's log."""
+        """Add the transitions in which the leader starts a configuration change.
+
+        Catching up is not modeled separately: an added server immediately receives a copy of the leader's log.
+        """
         logs, log, down = self.logs, state[FIRST_LOG + leader], state[DOWN]
         old = logs.configurations[log][-1]
         for size in range(1, self.rules.change_size + 1):
@@ -333,7 +352,7 @@ class MembershipModel:
             transitions.append(ModelTransition(move, (path[length - 1], *state[LEADER:])))
 
     def joinable_servers_mask(self, log: int) -> int:
-        """Return the mask of servers that were never in the configurations of ``log`` and may be catching up.
+        """Return a bit mask of the servers that may be catching up, because no configuration in ``log`` includes them.
 
         The mask is empty unless :attr:`Rules.counts_joiners` is set.
         """
@@ -367,7 +386,8 @@ class MembershipModel:
         groups = [list(group) for _, group in groupby(order, signatures.__getitem__)]
         if len(groups) == len(order):
             return self._rename_servers(state, tuple(order))
-        # Servers are interchangeable if they have the same log and the same signature in every log.
+        # Servers with equal signatures have no defined order, so try each order and keep the smallest state. One order
+        # is enough if they also have the same log and appear alike in every log.
         choices = [
             [tuple(group)]
             if all(server_logs[s] == server_logs[group[0]] and columns[s] == columns[group[0]] for s in group)
