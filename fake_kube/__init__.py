@@ -10,5 +10,6 @@ Start with ``cluster.py`` and ``kubelet.py``. ``README.md`` has measured timings
 from contextlib import suppress
 from importlib import import_module
 
-with suppress(ModuleNotFoundError):  # Importing ovnswap makes modules available under their former names.
+# If the harness package is installed, import it. It registers the former names of modules that were renamed.
+with suppress(ModuleNotFoundError):
     import_module("harness")

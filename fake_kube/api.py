@@ -109,9 +109,9 @@ class Api:
         return choose_delay(self.choices, name)
 
     def choose_index(self, name: str, n: int) -> int:
-        """Make the nondeterministic decision ``name``, and return a number in ``range(n)``.
+        """Return a number in ``range(n)`` for the nondeterministic decision ``name``, such as which node to pick.
 
-        If ``n`` is 1, return 0 without querying the source of decisions.
+        If ``n`` is 1, there is nothing to decide, so return 0 without querying ``choices``.
         """
         return self.choices.choose(f"kube: {name}", n) if n > 1 else 0
 
@@ -125,7 +125,10 @@ class Api:
     # -- reading ------------------------------------------------------------------------------------------------
 
     def object_key(self, item: Object) -> str:
-        """Return the key of a pod, workload or ReplicaSet: its name, prefixed with any other namespace."""
+        """Return the key under which a pod, workload or ReplicaSet is indexed here.
+
+        The key is the object's name in Kube-OVN's namespace, and ``NAMESPACE/NAME`` in any other namespace.
+        """
         meta = item["metadata"]
         return str(meta["name"]) if meta["namespace"] == self.namespace else f"{meta['namespace']}/{meta['name']}"
 
@@ -142,7 +145,10 @@ class Api:
         return self._owned.get(owner, {}).values()
 
     def next_availability_time(self, pods: Iterable[Pod], min_ready_seconds: float) -> float | None:
-        """Return the seconds until the next of these Ready pods becomes available, or None if none is waiting."""
+        """Return the seconds until the next of ``pods`` becomes available, which is ``min_ready_seconds`` after Ready.
+
+        Return None if no Ready pod is still waiting to become available.
+        """
         since = [pod.ready_since for pod in pods if pod.active and pod.ready and pod.ready_since is not None]
         waits = [ready + min_ready_seconds - self.now() for ready in since]
         return min((wait for wait in waits if wait > 0), default=None)
@@ -180,7 +186,7 @@ class Api:
         return new
 
     def _is_disowned(self, pod: Pod, item: Object) -> bool:
-        """Return whether the selector of the pod's workload no longer matches the labels of ``item``."""
+        """Return whether the updated pod object ``item`` no longer matches the label selector of the pod's workload."""
         workload = self.deployments.get(pod.controller) or self.daemonsets.get(pod.controller)
         return workload is not None and not selectors.selector_matches(workload.item["spec"]["selector"], item)
 
@@ -255,7 +261,8 @@ class Api:
     def fail_pod(self, pod: Pod, reason: str) -> None:
         pod.phase = Phase.FAILED
         pod.pod_reason = reason
-        if pod.reason == "CrashLoopBackOff":  # No restart is pending any more.
+        # A Failed pod is never restarted, so it must not keep showing CrashLoopBackOff.
+        if pod.reason == "CrashLoopBackOff":
             pod.reason = reason
         self.write_pod_status(pod)
         self.record_event("Failed", f"{pod.name}: {reason or 'deleted'}")
@@ -321,9 +328,10 @@ class Api:
     # -- workloads ----------------------------------------------------------------------------------------------
 
     def validate_workload_metadata(self, new: Object, others: Iterable[str]) -> Object:
-        """Return a workload's metadata, setting the generation if the workload is new.
+        """Return the metadata of the workload ``new``, with its generation set to 1 if it is being created.
 
-        Reject a new workload whose name is in ``others``, because a pod identifies its controller by name only.
+        ``others`` holds the names of the workloads of the other kind. A Deployment and a DaemonSet cannot share a name,
+        because this model identifies a pod's controller by name only. Raise :class:`Refusal` in that case.
         """
         meta: Object = new["metadata"]
         if "generation" in meta:

@@ -17,7 +17,11 @@ def _selects_pod(budget: Object, pod: Pod) -> bool:
 
 
 def budget_status(api: Api, budget: Object) -> dict[str, int]:
-    """Return the budget's status. Percentages and ``maxUnavailable`` refer to the Deployments' replica counts."""
+    """Compute the ``status`` of the PodDisruptionBudget ``budget``.
+
+    A percentage or ``maxUnavailable`` is relative to the desired replicas of the Deployments that own the selected
+    pods.
+    """
     pods = [pod for pod in api.pods.values() if _selects_pod(budget, pod)]
     min_available, max_unavailable = budget["spec"].get("minAvailable"), budget["spec"].get("maxUnavailable")
     expected = len(pods)

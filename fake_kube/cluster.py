@@ -22,7 +22,10 @@ from fake_kube.scheduler import Scheduler
 
 
 class Cluster(Api):
-    """The API server with its controllers. The object dictionaries are in creation order. Do not modify them."""
+    """A simulated API server with its controllers.
+
+    The dictionaries of objects, such as ``nodes`` and ``pods``, are in creation order. Callers must not modify them.
+    """
 
     def __init__(self, clock: Clock, runtime: Runtime, choices: Choices, kubernetes: KubernetesProfile) -> None:
         super().__init__(clock, choices, kubernetes)
@@ -71,8 +74,8 @@ class Cluster(Api):
     def node_down(self, node: str, *, frozen: bool = False) -> bool:
         """Power off a node, killing its processes, and return whether it was up.
 
-        With ``frozen``, the processes are only suspended, and the caller must suspend them. The control plane detects
-        the failure after 30 to 40 seconds.
+        If ``frozen`` is true, the node is paused instead. Its kubelet stops, but its processes are not killed, and the
+        caller must suspend them. In both cases, the control plane detects the failure after 30 to 40 seconds.
         """
         machine = self._require_node(node)
         if not machine.alive:
@@ -97,9 +100,10 @@ class Cluster(Api):
                 self.write_pod_status(pod)
 
     def restart_kubelet(self, node: str) -> None:
-        """Simulate ``systemctl restart kubelet``.
+        """Simulate ``systemctl restart kubelet`` on ``node``.
 
-        Pods that no longer match the node's labels fail. Before Kubernetes 1.35, the others must become Ready again.
+        A pod fails if the node's labels no longer match its node selector or affinity. Before Kubernetes 1.35, all
+        other pods lose their Ready condition until their next readiness probe passes.
         """
         machine = self._require_node(node)
         if machine.alive:

@@ -12,13 +12,17 @@ from fake_kube.timers import WorkQueue
 
 RESYNC_DELAY = 0.04
 TEMPLATE_GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
-"""An annotation that every DaemonSet has. Kube-OVN's chart assumes that annotations exist (templates/_helpers.tpl)."""
+"""An annotation that the API server adds to every DaemonSet.
+
+It is modeled because Kube-OVN's chart assumes that a DaemonSet has annotations (templates/_helpers.tpl).
+"""
 
 
 class DaemonSetController(Watcher):
     """The controller for all DaemonSets.
 
-    Unlike a Deployment, it replaces a deleted pod only after the object is gone or, since Kubernetes 1.27, Failed.
+    Unlike a Deployment, a DaemonSet does not replace a terminating pod immediately. It waits until the Pod object is
+    gone or, since Kubernetes 1.27, until the pod's phase is Failed.
     """
 
     def __init__(self, api: Api) -> None:
@@ -27,7 +31,10 @@ class DaemonSetController(Watcher):
         self._wakes: dict[str, Timer] = {}
 
     def validate(self, old: Object | None, new: Object) -> Object:
-        """Validate a DaemonSet written by a client and apply defaults. ``maxSurge`` is dropped before 1.22."""
+        """Validate a DaemonSet written by a client and apply defaults.
+
+        Kubernetes before 1.22 does not support ``maxSurge`` for DaemonSets, so the field is dropped there.
+        """
         spec, strategy = new["spec"], new["spec"].get("updateStrategy") or {}
         rolling = strategy.get("rollingUpdate") or {}
         if not self._api.kubernetes.daemonset_surge and "maxSurge" in rolling:
@@ -112,7 +119,7 @@ class DaemonSetController(Watcher):
     # -- rolling ------------------------------------------------------------------------------------------------
 
     def _old_and_new_pod(self, daemonset: DaemonSet, node: str) -> tuple[Pod | None, Pod | None]:
-        """Return the old and the new pod on a node, ignoring terminating pods."""
+        """Return the node's outdated pod and its up-to-date pod, ignoring terminating pods."""
         pods = [pod for pod in self._pods_on_node(daemonset, node) if not pod.terminating]
         old = next((pod for pod in pods if pod.template.digest != daemonset.template_hash), None)
         new = next((pod for pod in pods if pod.template.digest == daemonset.template_hash), None)

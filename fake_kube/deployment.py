@@ -72,7 +72,10 @@ class ReplicaSetController(Watcher):
         return tied[self._api.choose_index("replicaset breaks tie", len(tied))]
 
     def _deletion_sort_key(self, pod: Pod, neighbours: int) -> tuple[float, ...]:
-        """Return the pod's sort key for scale-down. The pod with the smallest key is deleted first."""
+        """Return the pod's sort key for scale-down. The pod with the smallest key is deleted first.
+
+        ``neighbours`` is the number of the Deployment's active pods on the same node.
+        """
         kubernetes = self._api.kubernetes
         cost = deletion_cost(pod) if kubernetes.pod_deletion_cost else 0
         head = (
@@ -242,7 +245,8 @@ class DeploymentController(Watcher):
                 if rs is not new:
                     self._resize(deployment, rs, 0)
             return
-        # Larger ReplicaSets come first. On a tie, scale up the newer one or scale down the older one.
+        # Distribute the change in replicas proportionally, starting with the largest ReplicaSet. Among those of equal
+        # size, a scale-up starts with the newest and a scale-down with the oldest.
         allowed = deployment.replicas + deployment.max_surge if deployment.replicas > 0 else 0
         change = allowed - sum(rs.replicas for rs in active)
         newer_first = -1 if change > 0 else 1
@@ -265,7 +269,10 @@ class DeploymentController(Watcher):
         return [rs for rs in self._api.replicasets.values() if rs.deployment == deployment.name]
 
     def new_replicaset(self, deployment: Deployment) -> ReplicaSet | None:
-        """Return the ReplicaSet that matches the current template. Reverting a change reuses an older one."""
+        """Return the ReplicaSet that has the Deployment's current pod template, or None if there is none yet.
+
+        After a template change is reverted, this is an older ReplicaSet that is used again.
+        """
         return next(
             (rs for rs in self._owned_replicasets(deployment) if rs.template_hash == deployment.template_hash), None
         )

@@ -40,11 +40,12 @@ def install(
     chart_v2: bool = False,
     version_compatibility: str = "",
 ) -> None:
-    """Label existing ``nodes``, given by name or address, and create the workloads from :func:`workloads`.
+    """Install Kube-OVN in ``cluster``: label ``nodes`` for ovn-central, and create the workloads.
 
-    ``node_ips`` is the value of NODE_IPS and OVN_DB_IPS, and defaults to the nodes' addresses in the given order.
-    ``directory`` is the database directory on each node. If ``clients`` is false, only ovn-central is created.
-    ``chart_v2`` uses the labels and selectors of the v2 chart.
+    The nodes must exist, and are given by name or address. ``node_ips`` is the value of NODE_IPS and OVN_DB_IPS, and
+    defaults to the nodes' addresses in the given order. ``directory`` is the database directory on each node. If
+    ``clients`` is false, only ovn-central is created. If ``chart_v2`` is true, the workloads get the labels and
+    selectors of the v2 chart. See :func:`workloads` for the other parameters.
 
     Raise KubeError for an unknown node, and ValueError for an unknown placement.
     """
@@ -89,14 +90,16 @@ def workloads(
     directory: str = DATABASE_DIRECTORY,
     version_compatibility: str = "",
 ) -> list[Object]:
-    """Return the workloads that use the databases, starting with ovn-central.
+    """Return the manifests of ovn-central and of the workloads that connect to its databases, with ovn-central first.
 
-    ``placement`` is ``"selector"`` or ``"affinity"``, and defaults to what the release's chart uses. With affinity and
-    an empty label value, the label only has to exist.
+    ``placement`` is how ovn-central selects nodes by ``label``: ``"selector"`` (nodeSelector) or ``"affinity"`` (node
+    affinity). It defaults to what the release's chart uses. With affinity and an empty label value, the label only has
+    to exist.
 
-    ``extra_workloads`` adds the workloads that the documented procedure omits: ovn-ic-controller (since 1.11) and
-    ovs-ovn-dpdk. Pass True for both, or a collection of names. ``version_compatibility`` sets OVN_VERSION_COMPATIBILITY
-    in ovn-central. The variable is omitted if the value is empty.
+    ``extra_workloads`` adds the database clients that the Kube-OVN documentation's procedure does not mention:
+    ovn-ic-controller (since 1.11) and ovs-ovn-dpdk. Pass True for both, or a collection of names.
+    ``version_compatibility`` sets OVN_VERSION_COMPATIBILITY in ovn-central. The variable is omitted if the value is
+    empty.
     """
     if placement not in (None, "selector", "affinity"):
         raise ValueError(f"invalid placement {placement!r} (expected 'selector' or 'affinity')")
@@ -135,7 +138,10 @@ def render_chart(ips: str = "", image: str = "", directory: str = DATABASE_DIREC
 
 
 def auxiliary_workloads(profile: KubeOvnProfile, label: tuple[str, str] = MASTER_LABEL) -> list[Object]:
-    """Return kube-ovn-cni, kube-ovn-pinger and kube-ovn-monitor. Every installation has them, without OVN_DB_IPS."""
+    """Return the manifests of kube-ovn-cni, kube-ovn-pinger and kube-ovn-monitor.
+
+    Every installation has these workloads. They have no OVN_DB_IPS variable, so a membership change does not edit them.
+    """
     by_name = render_chart(image=f"docker.io/kubeovn/kube-ovn:{profile.release}")
     texts = [json.dumps(by_name[name]) for name in (CNI, CNI, IC_CONTROLLER)]
     texts[1] = texts[1].replace(CNI, PINGER).replace("cni-server", "pinger")

@@ -43,11 +43,13 @@ class Backoff:
 
 @dataclass(slots=True, eq=False)
 class Probe:
-    """One probe of one pod.
+    """The readiness or liveness probe of one pod.
 
-    The probe's schedule and its count of consecutive equal results both survive container restarts. Only the opposite
-    result or a reported liveness failure resets the count. ``report`` is called with True on every success, and with
-    False after ``failures`` consecutive failures.
+    The probe's schedule and its count of consecutive equal results both survive container restarts. The count is reset
+    only by the opposite result, or when a liveness failure is reported.
+
+    ``ask`` runs the probe in the container. ``report`` is called with True on every success, and with False after
+    ``spec.failures`` consecutive failures.
     """
 
     kind: ProbeKind
@@ -72,7 +74,7 @@ class Probe:
         self.resume(first)
 
     def resume(self, first: float) -> None:
-        """Resume probing after a freeze, keeping the result count."""
+        """Resume probing in ``first`` seconds after the node was frozen. Keep the count of consecutive results."""
         self.stop()
         self._ticker = self.timers.later(first, self._tick)
 
@@ -107,7 +109,8 @@ class Probe:
                 self._discard_in_flight()
                 self._handle_result(ok)
 
-        if self.ask(self.kind, on_result):  # The container will stay healthy, so further probes are unnecessary.
+        # True means that the container will stay healthy, so further probes are unnecessary.
+        if self.ask(self.kind, on_result):
             self.stop()
         elif attempt == self._attempt_number:
             timeout = self.timers.later(self.spec.timeout, lambda: on_result(False))
@@ -134,11 +137,11 @@ LOST_CONTAINER_EXIT_CODE = 255
 
 
 class PodWorker:
-    """The kubelet's worker for one pod.
+    """The kubelet's worker for one pod. It starts, probes, restarts and stops the pod's container.
 
-    ``alive`` is whether the processes are running, and ``pod.state`` is the last state reported to the API server. They
-    can differ while the node is down. ``ready`` and ``ready_since`` are the kubelet's own values, which take precedence
-    when a frozen node resumes.
+    ``alive`` is whether the container's processes are really running. It can differ from ``pod.state``, the last state
+    reported to the API server, while the node is down. ``ready`` and ``ready_since`` are the kubelet's own record of
+    the Ready condition. They overwrite the API server's values when a frozen node resumes.
     """
 
     def __init__(self, api: Api, runtime: Runtime, pod: Pod) -> None:
@@ -171,7 +174,7 @@ class PodWorker:
     # -- container lifecycle ------------------------------------------------------------------------------------
 
     def create(self) -> None:
-        """Schedule the container's start, for a new pod or one that a restarted kubelet found without processes."""
+        """Schedule the container's start, either for a new pod or because a restarted kubelet found it stopped."""
         self._timers.later(self._api.choose_delay("container starts"), self._start)
 
     def _start(self) -> None:

@@ -1,6 +1,7 @@
-"""Model kube-ovn-leader-checker, which maintains leader labels, saves Raft headers and can terminate its pod.
+"""Model kube-ovn-leader-checker, which runs in each ovn-central pod and maintains the pod's leader labels.
 
-It runs in each ovn-central pod as the start script's foreground process (:class:`fake_kube.start_script.Serve`).
+In some releases, it also saves each server's Raft header (the cluster ID and server ID) to a file, and terminates the
+pod if it detects a problem. It is the start script's foreground process (:class:`fake_kube.start_script.Serve`).
 Source: pkg/ovn_leader_checker/ovn.go in kubeovn/kube-ovn.
 """
 
@@ -54,13 +55,13 @@ LeaderQuery = Callable[[Pod, Callable[[LeaderFlags | None], None]], None]
 
 @dataclass(frozen=True, slots=True)
 class LeaderCheckerHooks:
-    """Callbacks for the actions that some releases' checkers take in addition to setting labels.
+    """Callbacks for the actions that some releases' leader checkers take in addition to setting labels.
 
     Attributes:
-        ask_peers: Query the peers. It is called only for a database whose leader is in this pod.
-        destroy: Delete the pod's file for a database after the integrity check fails.
+        ask_peers: Query the other servers of a database. It is called only if this pod's server is the leader.
+        destroy: Delete the pod's file for a database, because the cluster has fewer servers than NODE_IPS lists.
         fatal: Report that the pod's checker has exited, which also ends the start script.
-        write_header: Save the Raft headers of both databases.
+        write_header: Save the Raft headers (cluster ID and server ID) of both databases to their ``.hdr`` files.
         compact: Run ``ovsdb-server/compact`` on both servers.
     """
 
@@ -74,9 +75,12 @@ class LeaderCheckerHooks:
 class LeaderChecker:
     """The leader checkers of all running ovn-central pods.
 
-    ``ask(pod, done)`` queries the pod's own servers, synchronously or asynchronously. A server that is not running
-    counts as a follower. The result is None or never arrives if the start script has not reached the checker, if
-    northd is not running, or if a server is frozen. The checker then does nothing, and the pod keeps its labels.
+    ``ask(pod, done)`` queries the pod's own servers, and passes the result to ``done`` synchronously or later. A server
+    that is not running counts as a follower.
+
+    The query can fail, in which case the result is None or never arrives. This happens if the start script has not
+    started the checker yet, if northd is not running, or if a server is frozen. The checker then does nothing, and the
+    pod keeps its labels.
     """
 
     def __init__(
@@ -111,6 +115,7 @@ class LeaderChecker:
         self._query(pod, on_result)
 
     def _handle_flags(self, pod: Pod, flags: LeaderFlags) -> None:
+        """Update the pod's leader labels to match ``flags``, then run the release's other periodic tasks."""
         if pod.name not in self._cluster.pods:
             return
         flags_by_label = ((NB_LABEL, flags.nb), (SB_LABEL, flags.sb), (NORTHD_LABEL, flags.northd))
@@ -133,13 +138,18 @@ class LeaderChecker:
                 self._hooks.ask_peers(pod, db, lambda peers: self._check_peers(pod, peers))
 
     def _check_peers(self, pod: Pod, peers: PeerObservation) -> None:
-        """Terminate the pod on a duplicate leader or, in some releases, on fewer servers than NODE_IPS lists."""
+        """Terminate a leader's pod if the release's checker considers the observation ``peers`` fatal.
+
+        Some releases do so if another server also reports being the leader. Others do so if the cluster has fewer
+        servers than NODE_IPS lists, and they also delete the database file.
+        """
         if not pod.running:
             return
         key = (pod.name, pod.restarts, peers.db)
         if peers.leaders:
             self._strikes[key] = self._strikes.get(key, 0) + 1
-        elif not peers.has_failed_query:  # The server that did not respond may still be a leader.
+        elif not peers.has_failed_query:
+            # Reset the count of duplicate leaders only if all peers responded. Otherwise, one may still be a leader.
             self._strikes.pop(key, None)
         needed = self._profile.duplicate_leader.detections_before_restart
         expected = len([item for item in pod.env.get("NODE_IPS", "").split(",") if item.strip()])

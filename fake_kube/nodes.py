@@ -180,7 +180,7 @@ class NodeController(Watcher):
             eviction.cancel()
         if node.name in self._api.nodes or frozen:
             self._write_status(node, True, ())
-        else:  # The Node and its labels were deleted. A kubelet only registers its node at startup.
+        else:  # The Node object was deleted, so the booting kubelet registers it again, without its former labels.
             self.add(node.name, node.address, {})
 
     def _write_status(self, node: Node, ready: bool, effects: tuple[str, ...]) -> None:

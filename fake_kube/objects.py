@@ -79,17 +79,18 @@ class ProbeSpec:
     timeout: float = 45.0
 
     def __post_init__(self) -> None:
-        """Convert times to floats, so that 15 and 15.0 produce the same template digest."""
+        """Convert times to floats, so that 15 and 15.0 produce the same pod template hash."""
         for name in ("period", "initial_delay", "timeout"):
             object.__setattr__(self, name, float(getattr(self, name)))
 
 
 @dataclass(frozen=True, slots=True)
 class Selector:
-    """The node labels that a pod requires. Each key must have one of its values, or any value if none is listed.
+    """The node labels that a pod requires, from its nodeSelector and required nodeAffinity.
 
-    nodeSelector and required nodeAffinity behave alike. They are evaluated only when a pod is scheduled or admitted,
-    and when a kubelet starts.
+    ``terms`` holds pairs of a label key and its allowed values. If no value is listed, the label only has to exist.
+    ``affinity`` is whether the pod uses nodeAffinity. The requirements are evaluated only when a pod is scheduled or
+    admitted, and when a kubelet starts.
     """
 
     terms: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -101,7 +102,10 @@ class Selector:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """A pod template. Any change to it results in a different ReplicaSet."""
+    """A pod template. Any change to it results in a different ReplicaSet.
+
+    ``spread_hosts`` is whether required pod anti-affinity keeps the app's pods on different nodes.
+    """
 
     app: str
     env: tuple[tuple[str, str], ...] = ()
@@ -113,7 +117,11 @@ class Template:
     item: Object = field(default_factory=dict, repr=False, compare=False)
     """The template as the client wrote it."""
     more: str = field(default="", repr=False)
-    """The unmodelled fields as JSON, if they differ from the workload's first template."""
+    """The template fields that the model otherwise ignores, such as the image, as JSON.
+
+    They are part of ``digest``, so that changing them starts a rollout. The value is "" while they are the same as when
+    the workload was created.
+    """
     digest: str = field(init=False, repr=False, compare=False)
     """A stable substitute for pod-template-hash: ten characters from the alphabet that Kubernetes uses."""
 
@@ -162,6 +170,7 @@ class Node:
         self.read(item)
 
     def read(self, item: Object) -> None:
+        """Refresh the attributes from ``item``, the latest version of the Node object."""
         meta, spec, status = item["metadata"], item["spec"], item["status"]
         effects = [taint["effect"] for taint in spec.get("taints", ())]
         self.item = item
@@ -177,8 +186,8 @@ class Node:
 class Pod:
     """The controllers' view of a single-container Pod. ``item`` is the current object.
 
-    ``owner`` is its ReplicaSet or DaemonSet, and ``controller`` is its Deployment or DaemonSet. ``pinned_node`` is the
-    node that a DaemonSet created it for. A manually created pod has none of these, and no ``app``. Outside Kube-OVN's
+    ``owner`` is its ReplicaSet or DaemonSet, and ``controller`` is its Deployment or DaemonSet. ``target`` is the node
+    that a DaemonSet created it for. A manually created pod has none of these, and no ``app``. Outside Kube-OVN's
     namespace, the names of the pod, its owners and its app start with ``NAMESPACE/``.
 
     The attributes from ``address`` onward are the status, which the kubelet maintains:
@@ -215,6 +224,7 @@ class Pod:
         self.read(item)
 
     def read(self, item: Object) -> None:
+        """Refresh the labels, annotations, node and deletion state from ``item``, the latest version of the Pod."""
         meta = item["metadata"]
         self.item = item
         self.labels: dict[str, str] = meta.get("labels") or {}
@@ -247,7 +257,8 @@ class Pod:
 class ReplicaSet:
     """A ReplicaSet of a Deployment.
 
-    ``desired`` and ``maximum`` are the annotations used for proportional scaling. ``revision`` is the rollout revision.
+    ``desired`` and ``maximum`` record the Deployment's replica count at the last resize, without and with ``maxSurge``.
+    Kubernetes keeps them in annotations and uses them for proportional scaling. ``revision`` is the rollout revision.
     """
 
     name: str
@@ -290,6 +301,7 @@ class Workload:
         self.read(item, template)
 
     def read(self, item: Object, template: Template) -> None:
+        """Refresh the attributes from ``item``, the latest version of the object, and from its parsed ``template``."""
         spec = item["spec"]
         strategy = spec.get("strategy") or spec.get("updateStrategy") or {}
         rolling = strategy.get("rollingUpdate") or {}
@@ -336,6 +348,7 @@ class Deployment(Workload):
         super().__init__(item, name, template)
 
     def read(self, item: Object, template: Template) -> None:
+        """Refresh the attributes from ``item``, the latest version of the Deployment, and its parsed ``template``."""
         super().read(item, template)
         self.replicas = item["spec"]["replicas"]
         self.paused = item["spec"].get("paused", False)
@@ -371,7 +384,10 @@ def owner_reference(owner: Workload | ReplicaSet) -> Object:
 
 
 def resolve_int_or_percent(value: int | str, of: int, *, up: bool) -> int:
-    """Convert a count, or a percentage of ``of`` such as ``"25%"``, to pods. Raise ValueError if it is invalid."""
+    """Convert ``value``, a count or a percentage such as ``"25%"``, to a number of pods.
+
+    A percentage refers to the total ``of``, and is rounded up if ``up`` is true. Raise ValueError for an invalid value.
+    """
     if isinstance(value, int):
         number = value
     else:

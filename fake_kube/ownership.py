@@ -29,9 +29,10 @@ SERVER_METADATA_FIELDS = (
 
 
 def leaf_fields(item: Object, other: Any = ...) -> dict[FieldPath, Any]:
-    """Return the leaf fields of an object or apply configuration, with their values.
+    """Return the leaf fields of ``item``, an object or apply configuration, as a map from field path to value.
 
-    Subtrees that ``item`` shares with ``other`` are skipped. After a typical update, that is most of the object.
+    ``other`` is an optional second version of the same object. Subtrees that both versions share are unchanged, so they
+    are skipped. After a typical update, that is most of the object.
     """
     leaves: dict[FieldPath, Any] = {}
     _collect_leaf_fields("", item, (), leaves, other)
@@ -60,7 +61,10 @@ def _collect_leaf_fields(name: str, part: Any, at: FieldPath, leaves: dict[Field
 
 
 def _list_item_key(name: str, element: Any) -> str:
-    """Return the path element for an item in a list with a merge key, or an empty string for other lists."""
+    """Return the ``fieldsV1`` path element that identifies ``element`` in the list ``name``.
+
+    An example is ``k:{"name":"a"}``. Return "" if the list has no merge key, or if the element lacks it.
+    """
     key = next((key for key in MERGE_KEYS.get(name, ()) if isinstance(element, dict) and key in element), None)
     return f"k:{json.dumps({key: element[key]}, separators=(',', ':'))}" if key is not None else ""
 

@@ -28,7 +28,10 @@ MERGE_KEYS: Mapping[str, tuple[str, ...]] = {
     "volumeMounts": ("mountPath",),
     "volumes": ("name",),
 }
-"""The merge keys by list name. The first key that an item has identifies it. Unlisted lists are replaced."""
+"""The merge keys of each list, by the list's field name. Lists that do not appear here are replaced as a whole.
+
+If a list has several possible keys, an item is identified by the first one that it has.
+"""
 
 MERGE_PATCH_TYPE = "application/merge-patch+json"
 STRATEGIC_MERGE_PATCH_TYPE = "application/strategic-merge-patch+json"
@@ -109,7 +112,10 @@ def _merge_list(name: str, current: list[Any], patch: list[Any]) -> list[Any]:
 
 
 def _apply_element_order(parent: Object, name: str, order: list[Any]) -> None:
-    """Sort a list by ``order``. An item that is not in ``order`` stays after its current predecessor."""
+    """Sort the list ``parent[name]`` in place, as the ``$setElementOrder`` directive ``order`` specifies.
+
+    An item that is not in ``order`` stays after its current predecessor.
+    """
     items = parent.get(name)
     if not isinstance(items, list):
         return

@@ -40,7 +40,12 @@ def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
 
 
 class ScriptGeneration(Enum):
-    """The generations of start-db.sh, which differ in how they handle a missing or damaged database file."""
+    """The generations of start-db.sh, which differ in how they handle a missing or damaged database file.
+
+    - ``NO_HEADER``: the server's cluster ID and server ID are stored only in the database file.
+    - ``HEADER``: the IDs are also saved in a header file (``.hdr``), from which the script re-creates the file.
+    - ``LIVE_CID``: the script also asks the running servers for the cluster ID, and prefers it to the saved one.
+    """
 
     NO_HEADER = "no_header"
     HEADER = "header"
@@ -56,7 +61,7 @@ class DuplicateLeader(Enum):
 
     @property
     def detections_before_restart(self) -> int:
-        """The number of consecutive detections that restart the pod, or 0 if it never restarts."""
+        """How many consecutive polls must find a second leader before the pod restarts, or 0 if it never does."""
         return {DuplicateLeader.IGNORED: 0, DuplicateLeader.AT_ONCE: 1, DuplicateLeader.THREE_STRIKES: 3}[self]
 
 
@@ -65,20 +70,26 @@ class KubeOvnProfile:
     """The version-specific behavior of one Kube-OVN release.
 
     Attributes:
-        gate_exact: The pod's address must equal an item of NODE_IPS. Before 1.12.5, a substring was enough.
+        gate_exact: The start script runs only if the pod's address equals an item of NODE_IPS. Before 1.12.5, a
+            substring was enough.
         gate_strips_spaces: Whitespace is removed from NODE_IPS before that check.
-        purge_unjoined: The age in seconds at which a file that never joined is removed, or None.
+        purge_unjoined: The age in seconds after which the start script removes the database file of a server that never
+            finished joining, or None if it never does.
         fix_cluster: The start script runs ``ovsdb-tool fix-cluster`` on a damaged file.
-        rebuild_cluster: The start script replaces a damaged file with a joining file.
+        rebuild_cluster: The start script replaces a damaged file with an empty one that rejoins the cluster.
         joining_is_healthy: The health check passes for a server that has not joined yet.
-        integrity_check: A leader deletes its database if it has fewer servers than NODE_IPS lists.
+        liveness_failures: The failureThreshold of ovn-central's liveness probe.
+        integrity_check: A leader deletes its database if the cluster has fewer servers than NODE_IPS lists.
+        ovs_surge: The ovs-ovn DaemonSet rolls out automatically, with surge. Otherwise, its strategy is OnDelete.
+        affinity: ovn-central selects its nodes with node affinity instead of a nodeSelector.
         agents_see_databases: ovs-ovn also mounts ovn-central's database directory.
-        sets_version_compatibility: The start script writes a non-empty OVN_VERSION_COMPATIBILITY to the nb leader,
-            and exits if that leader is not in NODE_IPS.
+        sets_version_compatibility: The start script writes a non-empty OVN_VERSION_COMPATIBILITY to the nb leader, and
+            exits if that leader is not in NODE_IPS.
         rejects_unclustered_file: The start script exits if a file is standalone or is not a database at all.
         replaces_unreadable_file: The start script renames a file that is not a database, and starts without it.
-        bootstrap_writes: The databases that the first address writes to if it found no leader of nb.
-        bootstrap_writes_with_tls: The same databases if ENABLE_SSL is set.
+        bootstrap_writes: The databases in which the first node of NODE_IPS sets global options at startup, if it found
+            no leader of nb. The start script exits if that write fails.
+        bootstrap_writes_with_tls: The value that replaces ``bootstrap_writes`` if ENABLE_SSL is set.
         passes_tls_keys: The start script gives its TLS keys to the tools that connect to other servers. Without the
             keys, every such connection fails if ENABLE_SSL is set.
         raft_uses_tls: ENABLE_SSL also applies to the Raft addresses of new files.
@@ -115,12 +126,15 @@ class KubeOvnProfile:
 
     @property
     def writes_header(self) -> bool:
-        """Whether the leader checker saves the Raft header (``.hdr``) next to each database."""
+        """Whether the leader checker saves each server's cluster ID and server ID in a header file (``.hdr``)."""
         return self.generation is not ScriptGeneration.NO_HEADER
 
     @property
     def saves_joining_header(self) -> bool:
-        """Whether the leader checker also saves the header of a server that has not joined, without validating it."""
+        """Whether the leader checker also writes the header file (``.hdr``) of a server that has not joined yet.
+
+        Such a header may lack the cluster ID, because these releases do not validate it.
+        """
         return self.generation is ScriptGeneration.HEADER
 
 
@@ -163,7 +177,8 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         agents_see_databases=not since(14),
         sets_version_compatibility=since(12, 5),
         rejects_unclustered_file=has_pre_start and not since(11, 5),
-        # The real v1.13 keeps the file. Released scenarios run on v1.13.15 and expect it to be replaced.
+        # The real v1.13 keeps an unreadable file. The model deviates on purpose, because released scenarios run on
+        # v1.13.15 and expect the file to be replaced.
         replaces_unreadable_file=since(15, branches={14: 25}) or version[1] == 13,
         bootstrap_writes=("nb", "sb") if writes_connection_rows or since(12, 1) else ("nb",),
         bootstrap_writes_with_tls=("nb", "sb") if writes_connection_rows else ("nb",),
@@ -176,7 +191,11 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
 
 
 class _ReleaseComparison:
-    """A predicate for whether a release includes a change, given its first release and any backports."""
+    """Tests whether a Kube-OVN release includes a change.
+
+    Call it with the minor and patch number of the first 1.x release that has the change. ``branches`` lists backports,
+    as a map from a minor version to its first patch release with the change.
+    """
 
     def __init__(self, version: tuple[int, int, int]) -> None:
         self._version = version

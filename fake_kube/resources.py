@@ -26,7 +26,7 @@ class Resource:
     everywhere: bool = False
     """Whether ``kubectl get all`` includes this resource."""
     renamed: dict[str, str] = field(default_factory=dict)
-    """The fields renamed in this version: name in the storage version -> name in this version."""
+    """The fields that this API version renames, as a map from the name in the storage version to the name here."""
 
     @property
     def api_version(self) -> str:
@@ -139,7 +139,10 @@ RESOURCES = (
     Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS_SUBRESOURCE}),
     POD_DISRUPTION_BUDGETS,
 )
-"""The resources that the simulation uses. A lab adds a real server's others with :meth:`fake_kube.store.Store.add`."""
+"""The resources that the simulation uses.
+
+A lab registers the other resources of a real API server with :meth:`fake_kube.store.Store.add`.
+"""
 
 
 def resource_from_crd(definition: dict[str, Any], version: dict[str, Any] | None = None) -> Resource:

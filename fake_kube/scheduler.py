@@ -58,7 +58,11 @@ class Scheduler(Watcher):
         self._api.bind(pod, nodes[self._api.choose_index("scheduler picks node", len(nodes))])
 
     def _feasible_nodes(self, pod: Pod) -> list[Node]:
-        """Return the feasible nodes, best first: Ready, not cordoned, fewest pods of the app, then creation order."""
+        """Return the nodes on which ``pod`` can run, best first.
+
+        Prefer nodes that are Ready, then nodes that are not cordoned, then nodes with fewer pods of the same app. Ties
+        keep the nodes' creation order.
+        """
         app = pod.app or pod.template.app
         nodes = [node for node in self._api.nodes.values() if self._fits_on_node(pod, node)]
         if len(nodes) > 1:

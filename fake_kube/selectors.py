@@ -93,7 +93,8 @@ def _field_values(item: Object, path: list[str]) -> tuple[str, ...]:
     value: Any = item
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
-    # Kubernetes omits fields that have Go's zero value, and the field's type is unknown here.
+    # Kubernetes omits a field that has Go's zero value. The field's type is unknown here, so match the zero value of a
+    # string, a Boolean and a number.
     if value is None:
         return "", "false", "0"
     return (str(value).lower() if isinstance(value, bool) else str(value),)

@@ -26,7 +26,7 @@ INCOMPLETE_HEADER = "ovsdb-tool: the saved Raft header lacks the cluster ID or t
 
 
 class FileKind(Enum):
-    """The kind of file at the database path. GARBAGE is any file without the expected database name."""
+    """The kind of file at the database path. ``GARBAGE`` is a file that is not the expected OVSDB database."""
 
     MISSING = "missing"
     GARBAGE = "garbage"
@@ -36,7 +36,10 @@ class FileKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RaftHeaderFile:
-    """A saved Raft header (``.hdr``). An ID is unusable if it is empty or all zeros."""
+    """The content of a header file (``.hdr``), in which some Kube-OVN releases save a server's Raft identity.
+
+    ``cid`` is the cluster ID and ``sid`` is the server ID. An ID is unusable if it is empty or all zeros.
+    """
 
     cid: str
     sid: str
@@ -51,9 +54,13 @@ class RaftHeaderFile:
 class FileInspection:
     """The result of :class:`InspectFile`. Except for ``kind`` and ``header``, the fields describe a clustered file.
 
-    ``age`` is the seconds since the inode was created, or infinity if the file system has no birth time. ``healthy`` is
-    the result of ``ovsdb-tool check-cluster``, which accepts a file with the note "left". ``sid`` is empty if it is
-    unreadable.
+    Attributes:
+        joined: Whether the file's server has finished joining its cluster.
+        age: The seconds since the inode was created, or infinity if the file system has no birth time.
+        healthy: Whether ``ovsdb-tool check-cluster`` accepts the file. It does so even if the server has left.
+        left: Whether the file records that its server has left the cluster.
+        sid: The server ID, or "" if it is unreadable.
+        header: The content of the header file (``.hdr``) next to the database, or None if there is none.
     """
 
     kind: FileKind
@@ -76,7 +83,7 @@ class LeaderQueryResult(Enum):
 
 @dataclass(frozen=True, slots=True)
 class InspectFile:
-    """A request to inspect the database file and saved header. The result is a :class:`FileInspection`."""
+    """A request to inspect a database file and its header file (``.hdr``). The result is a :class:`FileInspection`."""
 
     db: str
 
@@ -103,7 +110,7 @@ class QueryClusterIds:
 
 @dataclass(frozen=True, slots=True)
 class DeleteFile:
-    """A request to delete the database file, or the saved header if ``header`` is set. It has no result."""
+    """A request to delete the database file, or its header file (``.hdr``) if ``header`` is set. It has no result."""
 
     db: str
     header: bool = False
@@ -111,7 +118,10 @@ class DeleteFile:
 
 @dataclass(frozen=True, slots=True)
 class ArchiveFile:
-    """A request to rename the database file, or the header if ``header`` is set, as a backup. It has no result."""
+    """A request to rename the database file to a backup name. It has no result.
+
+    If ``header`` is set, the header file (``.hdr``) is renamed instead.
+    """
 
     db: str
     header: bool = False
@@ -143,9 +153,10 @@ class CreateStandalone:
 
 @dataclass(frozen=True, slots=True)
 class JoinCluster:
-    """A request to replace the database file with a joining file. ``sid`` preserves an existing server ID.
+    """A request to replace the database file with an empty one that joins the cluster through ``remotes``.
 
-    The result is an error message, empty on success. ``ovsdb-tool`` rejects the local address as a remote.
+    If ``sid`` is given, the server keeps that ID. The result is an error message, empty on success. ``ovsdb-tool``
+    rejects the local address as a remote.
     """
 
     db: str
@@ -156,9 +167,9 @@ class JoinCluster:
 
 @dataclass(frozen=True, slots=True)
 class Rejoin:
-    """A request to create a file from ``remotes`` and the cluster and server IDs in the saved header.
+    """A request to re-create the database file with the cluster ID and server ID from its header file (``.hdr``).
 
-    The result is an error message, empty on success.
+    The server then rejoins the cluster through ``remotes``. The result is an error message, empty on success.
     """
 
     db: str
@@ -177,7 +188,7 @@ class ConvertStandalone:
 
 @dataclass(frozen=True, slots=True)
 class StartServer:
-    """A request to start ovsdb-server. ``bootstrap`` means that it starts without a remote.
+    """A request to start ovsdb-server. ``bootstrap`` means that it is not given a remote address to join through.
 
     The result is the server's error message, empty on success.
     """
@@ -196,7 +207,7 @@ class AwaitConnected:
 
 @dataclass(frozen=True, slots=True)
 class WriteGlobal:
-    """A request to set options in the global row of each of ``databases``, through the local server.
+    """A request to set options in NB_Global or SB_Global, for each of ``databases``, through the local server.
 
     The result is an error message, empty on success. The call fails immediately if that server has no leader.
     """
@@ -304,7 +315,11 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> ScriptCorou
 
 
 def in_node_ips(node_ips: str, own: str, *, exact: bool) -> bool:
-    """Return whether ``own`` is in NODE_IPS. An exact match is sensitive to spaces. Otherwise a substring suffices."""
+    """Return whether the pod's address ``own`` is in NODE_IPS.
+
+    If ``exact`` is true, it must equal one of the comma-separated items, without surrounding spaces. Otherwise, any
+    substring matches.
+    """
     return own in node_ips.split(",") if exact else own in node_ips
 
 
@@ -344,9 +359,10 @@ def _exit_on_error(error: str) -> Generator[Request, Any, None]:
 def _choose_remotes(
     own_address: str, first: str, reachable: tuple[str, ...]
 ) -> Generator[Request, Any, dict[str, str | None]]:
-    """Return the address through which each database joins, or None if this node may bootstrap a cluster.
+    """Return, for each database, the address through which to join, or None if this node may bootstrap a cluster.
 
-    Only nb determines whether a cluster already exists.
+    The script assumes that no cluster exists if it finds no leader of nb, regardless of sb. In that case, the node with
+    the ``first`` address of NODE_IPS bootstraps both databases, and the others join through it.
     """
     if (yield from _find_leader("nb", reachable)) is None:
         return dict.fromkeys(DATABASE_NAMES, None if first == own_address else first)
@@ -383,9 +399,10 @@ def _start_servers(remotes: Mapping[str, str | None]) -> Generator[Request, Any,
 
 
 def _prepare_database_file(db: str, remote: str | None) -> Generator[Request, Any, str]:
-    """Run ovs-lib's create_cluster or join_cluster, which only replace a missing or standalone file.
+    """Create the database file if needed, as the shell functions create_cluster and join_cluster in ovs-lib do.
 
-    Return the error message, or "" on success.
+    Only a missing or standalone file is replaced. The new file joins through ``remote``, or starts a new cluster if
+    ``remote`` is None. Return the error message, or "" on success.
     """
     state: FileInspection = yield InspectFile(db)
     if state.kind in (FileKind.CLUSTERED, FileKind.GARBAGE):
@@ -419,14 +436,16 @@ def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Gen
         return
     if not state.joined and profile.purge_unjoined is not None:
         yield from _purge_unjoined_file(db, state, profile)
-    elif not (state.joined and state.healthy):  # check-cluster also fails for a file that has not joined.
+    elif not (state.joined and state.healthy):
+        # `ovsdb-tool check-cluster` also fails if the server has not finished joining.
         yield from _repair_database_file(db, state, others, profile)
 
 
 def _purge_unjoined_file(db: str, state: FileInspection, profile: KubeOvnProfile) -> Generator[Request, Any, None]:
-    """Remove a file that has not joined within the release's time limit.
+    """Remove the database file of a server that has not finished joining the cluster within the release's time limit.
 
-    The server then joins with a new ID. Older scripts keep the saved header, but only use it at a later start.
+    The server then joins again with a new server ID. The old ID may also be saved in a header file (``.hdr``). Newer
+    scripts archive that file too. Older scripts leave it, but do not read it until a later start.
     """
     if profile.purge_unjoined is None or state.age < profile.purge_unjoined:
         return
@@ -443,7 +462,10 @@ def _purge_unjoined_file(db: str, state: FileInspection, profile: KubeOvnProfile
 def _repair_database_file(
     db: str, state: FileInspection, others: tuple[str, ...], profile: KubeOvnProfile
 ) -> Generator[Request, Any, None]:
-    """Repair a file that failed check-cluster, or replace it with a joining file that has the same server ID."""
+    """Repair a database file that failed ``ovsdb-tool check-cluster``.
+
+    If that is not possible, replace it with an empty file that rejoins the cluster with the same server ID.
+    """
     if profile.fix_cluster and (yield FixCluster(db)):
         return
     if profile.generation is ScriptGeneration.HEADER:
@@ -474,9 +496,9 @@ def _repair_database_file(
 def _restore_from_header(
     db: str, header: RaftHeaderFile, others: tuple[str, ...], profile: KubeOvnProfile
 ) -> Generator[Request, Any, None]:
-    """Try to re-create a missing database file from the saved header."""
+    """Try to re-create a missing database file with the cluster ID and server ID from its header file (``.hdr``)."""
     if profile.generation is ScriptGeneration.HEADER:
-        if others:  # A single member ignores its header, and bootstraps an empty cluster.
+        if others:  # If NODE_IPS has no other address, the script ignores the header and bootstraps an empty cluster.
             yield from _exit_on_error((yield Rejoin(db, others)) if header.is_complete else INCOMPLETE_HEADER)
         return
     if not others or not is_usable_id(header.sid):
@@ -516,7 +538,7 @@ def is_usable_id(identity: str) -> bool:
 
 
 class ScriptRunner:
-    """A driver that runs a start script.
+    """Runs a start script generator, by executing each request that it yields and sending back the result.
 
     ``perform(request, on_result)`` executes one request and calls ``on_result``, synchronously or later. It receives
     every request except :class:`SleepFor`, including :class:`Print` and :class:`Serve`. ``exited`` receives the exit

@@ -306,8 +306,10 @@ class Store:
         manager: str = "",
         dry: bool = False,
     ) -> Object:
-        """Patch an object. ``how`` is the content type: :data:`fake_kube.patches.STRATEGIC_MERGE_PATCH_TYPE` or
-        ``MERGE``.
+        """Patch an object.
+
+        ``how`` is the patch's content type: ``STRATEGIC_MERGE_PATCH_TYPE`` or ``MERGE_PATCH_TYPE`` from
+        :mod:`fake_kube.patches`.
         """
         old = self.get(kind, namespace, name)
         try:
@@ -378,10 +380,10 @@ class Store:
         return self.put(self._with_managed_fields(new, manager, old, applied))
 
     def _merge_status(self, old: Object, status: Object) -> Object:
-        """Return the status that results from a client's write.
+        """Return the status of the object ``old`` after a client has written ``status``.
 
-        Clients can add fields and conditions, but cannot overwrite those of the model's kubelets and controllers, which
-        would immediately restore them.
+        A client can add fields and conditions. It cannot overwrite those that the model's kubelets and controllers
+        maintain, because real ones would immediately restore them.
         """
         if old["kind"] not in self.checks:
             return status
@@ -484,7 +486,10 @@ class Store:
         return self.put({**old, "metadata": meta | deletion_fields})
 
     def _delete_after(self, item: Object, others: Objects) -> Object:
-        """Delete ``others``, and finish deleting ``item`` once they and their dependents are gone."""
+        """Store the terminating object ``item`` and delete the objects in ``others``.
+
+        ``item`` itself is removed once those objects and their dependents are gone.
+        """
         item = self.put(item)
         owners = [
             dependent["metadata"]["uid"] for dependent in others if dependent["kind"] not in KINDS_WITHOUT_DEPENDENTS

@@ -46,9 +46,10 @@ def build_condition(before: Object, kind: str, status: str, at: str, reason: str
 
 
 def parse_template(written: Object, first: Template | None = None) -> Template:
-    """Parse a pod template. ``first`` is the template that its workload was created with.
+    """Parse the pod template ``written``. ``first`` is the template that its workload was created with, if different.
 
-    Changes to fields that the model ignores, such as images, annotations and limits, still change the digest.
+    The model ignores fields such as images, annotations and limits. They are compared with ``first``, so that changing
+    them still changes the template's hash and starts a rollout.
     """
     labels, spec = written["metadata"].get("labels") or {}, written["spec"]
     main = spec["containers"][0]
@@ -72,7 +73,11 @@ def parse_template(written: Object, first: Template | None = None) -> Template:
 
 
 def _unmodelled_fields(template: Object) -> Object:
-    """Return the template without the main container's literal variables, the hash label and empty metadata."""
+    """Return the parts of a pod template that are compared as raw JSON to detect a change.
+
+    This omits the main container's environment variables with literal values, the pod-template-hash label and empty
+    metadata.
+    """
     meta = {name: value for name, value in template["metadata"].items() if value and name != "creationTimestamp"}
     meta["labels"] = {key: value for key, value in meta.get("labels", {}).items() if key != HASH_LABEL}
     main, *others = template["spec"]["containers"]

@@ -9,7 +9,7 @@ from fake_kube.runtime import Choices, Clock, Timer
 
 
 class _NoopTimer:
-    """The timer that a closed group returns."""
+    """A timer that never fires. :class:`Timers` returns it after it has been closed."""
 
     def cancel(self) -> None:
         pass
@@ -83,13 +83,15 @@ MEASURED_DELAYS = MappingProxyType(
         "deployment sees spec": (0.08, 0.07, 0.1),
         "deployment sees pods": (0.01,),
         "replicaset sees change": (0.01, 0.02),
-        # The controller acts 15 ms after a recovered node's pod is Ready. Three deletions took under 0.5 s.
+        # The DaemonSet controller reacted 15 ms after a recovered node's pod became Ready. It deleted three pods in
+        # under 0.5 s.
         "daemonset sees change": (0.015, 0.08),
         # Binding takes less than a second. After a failed attempt, the scheduler backs off for up to 6 s.
         "scheduler binds": (0.1, 0.5),
         "scheduler retries after label": (0.12,),
         "scheduler retries after removal": (0.1, 1.0, 2.5, 4.0, 6.0),
-        # Since 1.27, from the old pod's exit: 0.3 s on kind (1.34.3), and 0.02-0.17 s without kubelets (1.34.0).
+        # Since Kubernetes 1.27, a replacement pod is bound soon after the old pod exits. This took 0.3 s on kind
+        # (1.34.3), and 0.02-0.17 s on a control plane without kubelets (1.34.0).
         "scheduler binds successor": (0.3, 0.06),
         # The container starts 0.5-2 s after the pod is bound.
         "container starts": (1.0, 0.5, 2.0),
@@ -123,16 +125,14 @@ MEASURED_DELAYS = MappingProxyType(
         "orphan collected": (50.0, 40.0, 60.0),
     }
 )
-"""Measured delays in seconds. The first value in each row is the typical one.
+"""The measured delays of Kubernetes events in seconds, by name. The first value of each tuple is the typical one.
 
-:func:`choose_delay` picks one value from a row, so different test runs can use different delays. Unless a row names
+:func:`choose_delay` picks one of the values, so different test runs can use different delays. Unless a comment names
 another release, the values come from a kind cluster with Kubernetes 1.20.2 and two cores (docs/internals/facts.md).
 """
 
 
 def choose_delay(choices: Choices, name: str) -> float:
-    """Return one of the measured delays in ``MEASURED_DELAYS[name]``. ``choices`` decides which, if there are
-    several.
-    """
+    """Return one of the measured delays in ``MEASURED_DELAYS[name]``, as selected by ``choices``."""
     row = MEASURED_DELAYS[name]
     return row[0] if len(row) == 1 else row[choices.choose(f"kube: {name}", len(row))]
