@@ -142,7 +142,8 @@ class Application(click.Group):
         ctx.meta[START_TIME_KEY] = time.monotonic()
         try:
             return super().invoke(ctx)
-        # Add the cluster options to the commands that the error suggests, while the click context still has them.
+        # Add options such as --context to the commands that the error suggests. This must happen here, because they are
+        # stored in the click context, which is closed by the time the error is printed.
         except OvnswapError as error:
             error.seen, error.why, error.todo = map(add_cluster_arguments, (error.seen, error.why, error.todo))
             raise
@@ -244,7 +245,7 @@ def _set_debug(_context: click.Context, _parameter: click.Parameter, value: bool
 
 
 def _print_version(context: click.Context, _parameter: click.Parameter, value: bool) -> None:
-    """Print the version and exit. The note about the build goes to stderr, because scripts parse stdout."""
+    """Print the version and exit. A note about the compiled simulator goes to stderr, because scripts parse stdout."""
     if value and not context.resilient_parsing:
         click.echo(f"ovnswap {__version__}")
         if compiled.is_available():
@@ -280,7 +281,7 @@ def cli() -> None:
 
 def main() -> NoReturn:
     """Run the ``ovnswap`` command. This is its entry point."""
-    gc.set_threshold(30_000)  # With the default of 700, garbage collection takes a tenth of the startup time.
+    gc.set_threshold(30_000)  # With the default threshold of 700, garbage collection takes a tenth of the startup time.
     cli.main()
 
 

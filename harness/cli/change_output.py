@@ -55,16 +55,18 @@ def read_receipt(path: Path) -> str:
 
 
 def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = "") -> None:
-    """Print the plan, and ask the user to confirm it by entering the node's name.
+    """Print the plan, and ask the user to confirm it by entering the node's name, unless ``yes`` is set.
 
-    Raises :class:`BadInput` if stdin is not a terminal, and :class:`Interrupted` if the name does not match.
+    ``until`` describes the condition at which the run will stop early, if any. Raises :class:`BadInput` if stdin is not
+    a terminal, and :class:`Interrupted` if the name does not match.
     """
     view = executor.view()
     for line in plan_lines(plan, plan.forecast(view), durations=estimate_durations(plan, view)):
         print_message(line)
     if until:
         print_message(f"Not all of these steps will run. The run stops as soon as {until}.")
-    if yes or plan.refusals:  # The runner rejects a refused plan and reports the reasons.
+    # A plan that failed its preflight checks needs no confirmation, because the runner rejects it and reports why.
+    if yes or plan.refusals:
         return
     node_names = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
     name = next(iter(node_names), plan.target.node)

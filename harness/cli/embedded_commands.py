@@ -1,9 +1,11 @@
 """Find the ovnswap commands that a message mentions, and parse them into arguments.
 
-Findings and errors are created without knowing how the user selected the cluster, so the commands that they suggest
-lack options such as ``--context``. The parser only accepts whole words. It never matches a part of an option, such as
-``--back`` in ``--backend``. The word after an operation such as ``remove`` is read as its argument. To refer to a
-command in general, put it in backticks or end the clause with it.
+Findings and errors are created without knowing how the user selected the cluster. The commands that they suggest
+therefore lack options such as ``--context``, which :mod:`harness.cli.suggestions` inserts afterwards.
+
+The parser matches only whole words, so ``--back`` does not match in ``--backend``. It reads the word after an operation
+such as ``remove`` as that operation's argument. If a message mentions a command without meaning it to be run, put the
+command in backticks or end the clause with it.
 """
 
 from __future__ import annotations
@@ -44,9 +46,10 @@ class EmbeddedCommand:
 
 
 def find_commands(message: str) -> Iterator[EmbeddedCommand]:
-    """Yield each ovnswap command in ``message`` that has no options other than those that configure a procedure.
+    """Yield each ovnswap command in ``message`` that may still need the options that select a cluster.
 
-    A command with any other option is assumed to be complete already, and is skipped.
+    Such a command has no options, or only options that configure a procedure, such as ``--with``. A command with any
+    other option is assumed to be complete, and is skipped.
     """
     position = 0
     while start := _COMMAND_START_PATTERN.search(message, position):

@@ -17,7 +17,10 @@ VERB_EXAMPLES = {
     "restore": "restore nb.backup",
     "recover": "recover --gone master2 --gone master3",
 }
-"""Example arguments for each operation, such as ``remove``. They follow ``plan`` or ``check``, and omit the cluster."""
+"""The example arguments that help texts show for each operation, as in ``ovnswap plan remove master2``.
+
+The arguments that select the cluster are appended later.
+"""
 
 EXAMPLES = {
     "collect": (">collect.sh", "--redact cluster.txt"),
@@ -67,8 +70,10 @@ _HELP_ALL = click.Option(["--help-all"], is_flag=True, is_eager=True, expose_val
 
 
 class SectionCommand(click.Command):
-    """A command whose ``-h`` shows examples and the options in :data:`SHORT_HELP_OPTIONS`. ``--help-all`` shows all by
-    section.
+    """A command with a short help (``-h``) and a full help (``--help-all``).
+
+    The short help shows examples and the options in :data:`SHORT_HELP_OPTIONS`. The full help shows all options,
+    grouped into sections.
     """
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:

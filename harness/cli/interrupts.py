@@ -12,7 +12,7 @@ from harness.util.signals import handle_signals
 START_TIME_KEY = "harness.began"
 """The key in click's ``Context.meta`` for the command's start time on the monotonic clock."""
 MAX_SIGNALS = 3
-"""The number of signals after which even the removal of a lab is aborted."""
+"""The number of stop signals, such as Ctrl-C, at which ovnswap gives up cleaning up and exits."""
 
 
 def _handle_stop_signals(received: int) -> AbstractContextManager[None]:

@@ -19,8 +19,8 @@ from harness.report.status import StatusReport, build_status_report
 def export_metrics(context: click.Context, path: Path | None, *, skips_damaged_files: bool) -> StatusReport:
     """Read the selected cluster, write its metrics to ``path`` or stdout, and return its status report.
 
-    If reading fails for any reason, write the metrics of a failed collection and raise the original error. Otherwise,
-    the previous file would keep reporting a healthy cluster.
+    If reading fails for any reason, write metrics that report the failure, and then raise the original error. Without
+    them, the previous file would stay in place and keep reporting a healthy cluster.
     """
     try:
         source = ClusterSource.from_context(context, pipes=True)
@@ -34,7 +34,7 @@ def export_metrics(context: click.Context, path: Path | None, *, skips_damaged_f
         except OvnswapError as write_error:
             print_message(f"note: {write_error.seen}")
         except ReaderGone:
-            pass  # The cause of the failed collection is the more useful error.
+            pass  # stdout was closed. Report why the cluster could not be read, which is the more useful error.
         raise
     _write_metrics(metrics, path)
     print_assumptions(snapshot)

@@ -42,7 +42,9 @@ class ReaderGone(click.exceptions.Exit):
 
 
 def print_message(line: str) -> None:
-    """Print a line to stderr, adding the current cluster's arguments to commands in it. Ignore a closed stderr.
+    """Print a line to stderr, and ignore the error if stderr is closed.
+
+    If the line suggests ovnswap commands, the options that select the current cluster are added to them.
 
     This writes to ``sys.stderr`` and not to the underlying stream that click would use. During a live display, rich
     redirects ``sys.stderr`` to print above the display.
@@ -66,7 +68,7 @@ def error_lines(error: OvnswapError) -> list[str]:
 
 def show(lines: Sequence[str], path: Path | None) -> None:
     """Print a plan or status, in color on a terminal and as plain text to pipes and files."""
-    # rich uses the same criteria.
+    # Make a cheap version of rich's terminal check first, to avoid importing rich for pipes and files.
     may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)
     if path is None and may_be_terminal and (console := data_console()).is_terminal:
         from harness.report import terminal as tables
@@ -111,7 +113,8 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
     elif not os.access(path if path.exists() else path.parent, os.W_OK):
         reason = "permission denied, or the file system is read-only"
     elif path.is_file() or not path.exists():
-        usage = os.statvfs(path.parent)  # Some file systems do not report their size.
+        # A file system that does not report its size has f_blocks == 0, and is assumed to have space.
+        usage = os.statvfs(path.parent)
         if not usage.f_blocks or (usage.f_bavail if os.geteuid() else usage.f_bfree):
             return
         reason = "the disk is full"
@@ -123,7 +126,8 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
 def write(text: str, path: Path | None, *, folds: bool = False) -> None:
     """Write ``text`` to the file ``path``, or to stdout if ``path`` is None.
 
-    ``folds`` wraps long lines of prose on a terminal. Raises :class:`BadInput` if the file cannot be written.
+    If ``folds`` is true, long lines of prose are wrapped on a terminal. Raises :class:`BadInput` if the file cannot be
+    written.
     """
     context = click.get_current_context(silent=True)
     if context is not None and AS_YAML in context.meta and text.startswith("{"):
@@ -196,7 +200,7 @@ def data_console() -> Console:
 
     class DataConsole(Console):
         def on_broken_pipe(self) -> None:
-            # _handle_stdout_errors handles this.
+            # rich would exit here. Raise instead, so that _handle_stdout_errors sets the exit code.
             raise BrokenPipeError
 
     return DataConsole(markup=False, highlight=False, emoji=False, soft_wrap=False)

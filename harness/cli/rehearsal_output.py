@@ -105,7 +105,7 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
         f"at {cases.injection_point_count} injection "
         "points"
     )
-    # Record this first, so that the report has a timeline even if the rehearsal uses up its time budget.
+    # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
     baseline = single_run.run_recorded(request.case)[1] if options.report is not None else None
     with stop_on_signals() as stop:
         with dask_cluster.connect_workers(options.dask) if options.dask else nullcontext() as pool:
@@ -132,7 +132,8 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
         try:
             _write_reports(rehearsal, options.report, baseline)
         except BadInput as error:
-            if code is ExitCode.OK:  # Fail, so that a script that needs the receipt does not continue.
+            # The rehearsal passed, but its receipt was not saved. Fail, so that a script that needs the file stops.
+            if code is ExitCode.OK:
                 raise
             print_message(f"note: {error.seen}")
     return code
@@ -141,8 +142,8 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
 class LiveEvents(RunRecorder):
     """A recorder that also prints each event with its timestamp.
 
-    ``stays`` is true if the printed events remain visible above the result. This applies to a terminal that cannot
-    redraw, and to a file that receives both stdout and stderr.
+    ``stays`` is true if the printed events remain visible above the final result, which then need not repeat them. This
+    is the case on a terminal that cannot redraw, and in a file that receives both stdout and stderr.
     """
 
     def __init__(self, show: Callable[[str], None], *, stays: bool = False) -> None:
@@ -173,7 +174,7 @@ def live_events(backend: str) -> Iterator[LiveEvents | None]:
 
 
 class _TerminalListener(ProgressListener):
-    """A watcher that shows a live display on a terminal, and otherwise prints a line every few seconds.
+    """Shows a rehearsal's progress: as a live display on a terminal, and otherwise as a line every few seconds.
 
     ``ends`` is the monotonic time after which no more runs are started.
     """
@@ -211,9 +212,10 @@ def check_nodes(saved_plan: Plan, case: Case) -> None:
 
 
 def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Recording | None) -> None:
-    """Write the text report, the HTML report and the receipt, which is the result that ``apply`` can verify.
+    """Write report.txt, report.html and receipt.json to ``directory``, if one is given.
 
-    The receipt is written last, so that a new receipt never accompanies an old report.
+    The receipt is the rehearsal's result in the form that ``apply --require-rehearsal`` verifies. It is written last,
+    so that a new receipt never accompanies an old report.
     """
     if directory is None:
         return

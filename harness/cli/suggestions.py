@@ -22,10 +22,10 @@ ARGUMENTS_KEY = "harness.typed"
 
 @dataclass(frozen=True, slots=True)
 class ClusterArguments:
-    """The arguments that select a cluster, for each kind of command.
+    """The command-line arguments that select a cluster, for each kind of command.
 
-    ``for_read_commands`` is for commands that read or plan, ``for_apply`` is for ``for_apply``, and
-    ``for_run_commands`` is for commands that manage runs on a real cluster.
+    ``for_read_commands`` is for commands that read or plan, and ``for_apply`` is for ``ovnswap apply``.
+    ``for_run_commands`` is for commands that manage runs on a real cluster, such as ``resume``.
     """
 
     for_read_commands: Sequence[str] = ()
@@ -107,7 +107,7 @@ def current_command_with(*more: str) -> str:
 
 
 def command_that_reads(path: Path) -> str:
-    """Return a command that reads ``path``, which the user passed to ``-f`` as an output file."""
+    """Return a command that takes ``path`` as its input, for a user who passed it to ``-f`` (output) by mistake."""
     context = click.get_current_context(silent=True)
     arguments = [] if context is None else list(context.meta.get(ARGUMENTS_KEY, ()))
     if context is None or "files" not in {parameter.name for parameter in context.command.params}:

@@ -33,7 +33,7 @@ def abort(
     target = cluster.cluster_ref(ClusterOptions.from_params(context.params))
     if request_stop(
         target, print_message, back=back
-    ):  # This comes first, so that an invalid output path cannot prevent a stop.
+    ):  # Request the stop before validating the output options, so that an invalid path cannot prevent it.
         return
     run_options = RunOptions.from_context(context)
     result = abort_inactive_run(

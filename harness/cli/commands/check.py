@@ -144,7 +144,10 @@ def _check(
 
 
 def _cached_files(executor: KubernetesExecutor, known: Files) -> FileInspector:
-    """Return a function that gives a node's database files from ``known``, or else inspects the node once."""
+    """Return a function that looks up a node's database files in ``known``.
+
+    If the node is not in ``known``, the function reads its files through ``executor`` and caches the result.
+    """
     return cache(lambda node: known.get(node) or executor.files(node))
 
 
@@ -187,7 +190,10 @@ def _check_receipt(plan: Plan, path: Path, min_coverage: str | None) -> Check:
 def _plan_or_stale_error(
     view: ClusterView, request: PlanRequest, plan: Plan | None, files: FileInspector, uid: str = ""
 ) -> Plan | PlanStale:
-    """Return the plan for the cluster's current state, or the error if it does not match the saved plan."""
+    """Return the plan for the cluster's current state.
+
+    If a saved ``plan`` is given and no longer matches the cluster, return the :class:`PlanStale` error instead.
+    """
     try:
         return replan(request, plan, view, files, uid)
     except PlanStale as stale:

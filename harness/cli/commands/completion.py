@@ -12,7 +12,7 @@ SHELLS = ("bash", "zsh", "fish")
 COMPLETION_VARIABLE = "_OVNSWAP_COMPLETE"
 """The environment variable that requests completions from click."""
 NO_FILES, FILES = 4, 0
-"""The directives printed after the completions, which tell kubectl whether to complete file names."""
+"""The codes that are printed after the completions, to tell kubectl whether to also complete file names."""
 
 
 @click.command()

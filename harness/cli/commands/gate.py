@@ -137,7 +137,7 @@ class GateOptions(OptionGroup):
         return None if value == "all" else parse_duration(value)
 
     def reject_options(self, mode: str, *names: str) -> None:
-        """Raise :class:`BadInput` if any option in ``names`` is set, because they have no effect with ``mode``."""
+        """Raise :class:`BadInput` if an option in ``names`` is set. These have no effect with the flag ``mode``."""
         if option := next((name for name in names if getattr(self, name)), None):
             todo = "remove --as-is" if mode == "--as-is" else "remove the option"
             raise BadInput(f"--{option.replace('_', '-')} has no effect with {mode}", todo=todo)
@@ -365,17 +365,17 @@ def _is_generated(content: bytes) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _GateInput:
-    """One loaded argument of the gate.
+    """One loaded argument of ``ovnswap gate``: a file, or the name of a procedure.
 
     ``subjects`` are the procedures that could be parsed, and ``parse_error`` is the error if parsing failed.
-    ``program`` is set if the file can be run as a whole on this machine.
+    ``program`` is set if the file can be executed as a whole on this machine.
     """
 
     subjects: Sequence[Subject]
     program: Subject | None = None
     parse_error: BadInput | None = None
     rejected: GateResult | None = None
-    """The verdict for an export that cannot be run, because an edit is not understood."""
+    """The failed result for an exported plan that cannot be run, because ovnswap does not understand an edit to it."""
 
     def with_mentioned_release(self, settings: GateSettings) -> GateSettings:
         """Return ``settings`` with the Kube-OVN release that the file mentions, if it mentions exactly one."""
@@ -414,7 +414,8 @@ class _GateInput:
             else:
                 always_refuses = {failure.verdict for failure in program_run.failures} == {
                     Verdict.REFUSED
-                    # The lab is healthy, so a program that only ever refuses to run has not been tested.
+                    # The lab is healthy, so a program that always refuses to run has not been tested. Test its parsed
+                    # procedures instead, if there are any.
                 }
                 if not self.subjects or not always_refuses:
                     return [program_run]
@@ -432,14 +433,17 @@ class _GateInput:
 
 
 def _load_input(name: str, options: GateOptions, user_cluster: ClusterSpec | None) -> _GateInput:
-    """Load one argument. Programs, and documents that cannot be parsed, are prepared for execution instead.
+    """Load one argument of the gate, and decide whether it is parsed into procedures, executed, or both.
 
-    Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor run.
+    A script or other program is executed if that is possible on this machine. So is a document with commands that
+    cannot be parsed. Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor executed.
     """
-    if Path(name).is_file() and is_saved_plan(read_bytes(name)):  # A YAML plan must not be run as a playbook.
+    # Check for a saved plan first, so that a YAML plan is not mistaken for an Ansible playbook.
+    if Path(name).is_file() and is_saved_plan(read_bytes(name)):
         return _GateInput(_load_subjects(name, options, user_cluster))
     check_not_procedure_module(name)
-    if Path(name).is_file() and is_export(content := read_bytes(name)):  # Its steps are run, even if it is a script.
+    # An exported plan is tested by running its steps, even if it was exported as a shell script.
+    if Path(name).is_file() and is_export(content := read_bytes(name)):
         with parsing_file(name):
             rejected = reject_unreadable_export(content, name)
         return (
@@ -551,9 +555,10 @@ def _split_arguments(names: Sequence[str], *, needed: bool = True) -> tuple[tupl
 
 
 def _is_cluster_input(name: str, *, first: bool) -> bool:
-    """Return whether ``name`` is a cluster file.
+    """Return whether the argument ``name`` describes the cluster, as opposed to a procedure to test.
 
-    Except for the ``first`` argument, a directory or a file of kubectl output also qualifies.
+    A file from ``ovnswap collect`` always does. A directory or saved kubectl output also does, unless ``first`` is
+    true, because the first argument is expected to be a procedure.
     """
     if not Path(name).is_file():
         return not first and Path(name).is_dir() and not match_built_in_procedures(name)
@@ -562,7 +567,7 @@ def _is_cluster_input(name: str, *, first: bool) -> bool:
         return True
     if first or is_saved_plan(content) or is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
-    from harness.addons.pasted.reader import (  # Imported lazily because most gates have no cluster input.
+    from harness.addons.pasted.reader import (  # Imported lazily, because most runs have no cluster file.
         Text,
         gather_facts,
     )
@@ -593,9 +598,10 @@ def _lab_from_cluster_files(options: GateOptions) -> ClusterSpec | None:
 
 
 def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | None = None) -> list[Subject]:
-    """Return the subjects for one argument. An existing file takes precedence over a procedure of the same name.
+    """Return the procedures to test for the argument ``text``, which is a file name or a procedure name.
 
-    ``user_cluster`` is the cluster to run them on, if the user described one.
+    An existing file takes precedence over a procedure of the same name. ``user_cluster`` is the cluster to run them on,
+    if the user described one.
     """
     base, cluster_files = user_cluster or DEFAULT_SPEC, options.froms
     sizes = (options.members,) if options.members else ()
@@ -697,7 +703,8 @@ def _run_gate(subject: Subject, settings: GateSettings) -> GateResult:
             return judge.gate_plan(subject, settings, report_progress)
         from harness.addons.gate import script_stages as plays
 
-        if subject.verb == PlanVerb.RECOVER:  # No step rebuilds the databases, so run a recovery as a program.
+        # No plan step can express the rebuilding of a database, so execute a recovery runbook as a script.
+        if subject.verb == PlanVerb.RECOVER:
             part = runbook.extract_procedure(subject.data, subject.file, subject.verb)
             subject = replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
         run = plays.gate_program if subject.procedure == ProcedureName.SCRIPT else plays.gate_runbook
@@ -707,7 +714,8 @@ def _run_gate(subject: Subject, settings: GateSettings) -> GateResult:
 def _compare_with_baseline(results: Sequence[GateResult], baseline: _GateInput, settings: GateSettings) -> None:
     """Run the gate on ``baseline`` (``--against``), and record in each result where it is worse than the baseline.
 
-    A procedure is compared with the baseline's procedure for the same operation, and a program with its program.
+    A parsed procedure is compared with the baseline's procedure for the same operation, such as ``remove``. A program
+    that was executed as a whole is compared with the baseline executed in the same way.
     """
     by_verb = {subject.verb: _GateInput([subject]) for subject in baseline.subjects}
     by_verb |= {"run": baseline} if baseline.program is not None else {}

@@ -122,7 +122,10 @@ class _Walkthrough:
     def _record_progress(
         self, plan: Plan, view: ClusterView, parsed_options: RunOptions
     ) -> Iterator[Callable[[int, Step], None]]:
-        """Record the run's progress on the cluster's lock, so that another operator can resume it."""
+        """Record the run's progress in the Lease that locks the cluster, so that another operator can resume it.
+
+        Yield a function to call with the number of each step and the step itself, before the step starts.
+        """
         if self.locked is None:
             yield lambda _number, _step: None
             return
@@ -194,7 +197,10 @@ class _Walkthrough:
 
 
 def _nb_leader_lines(view: ClusterView) -> list[str]:
-    """Return the command that moves the leadership of nb, if a starting pod would not find the current leader."""
+    """Return a warning and a command to transfer the leadership of nb, if its leader is missing from a NODE_IPS.
+
+    A pod whose NODE_IPS does not list the nb leader cannot start. Return an empty list if there is no such problem.
+    """
     if (host := nb_leader.unlisted_leader(view)) is None:
         return []
     problem = f"{clean(view.name_at(host))} is the nb leader, so a pod without {host} in NODE_IPS cannot start"
@@ -203,7 +209,10 @@ def _nb_leader_lines(view: ClusterView) -> list[str]:
 
 
 def pending_condition(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
-    """Return the condition that ``step`` still waits for, or "" if it is done. A run uses the same checks."""
+    """Return the condition that ``step`` is still waiting for, or "" if it is done.
+
+    These are the same checks that ``ovnswap apply`` uses.
+    """
     pending = step.pending(view)
     if pending is None and not step.idle(view, files):
         pending = step.done_when(view)

@@ -35,10 +35,10 @@ POLL_INTERVAL = 1.0
 """The polling interval in seconds for ``status --watch`` and ``event --wait``."""
 
 EXIT_GRACE_PERIOD = 2.0
-"""The seconds that the command in the lab has to exit after each signal."""
+"""The seconds to wait for the user's command to exit after each signal, before sending a stronger one."""
 
 BACKENDS = ("sim", "ovsdb")
-"""The backends that simulate Kubernetes."""
+"""The backends that ``ovnswap lab`` supports. Both use a simulated Kubernetes."""
 
 REQUIRED_PACKAGES = ("aiohttp", "trustme")
 BASHRC_TEMPLATE = """[ -r ~/.bashrc ] && . ~/.bashrc
@@ -146,7 +146,8 @@ def lab(
         raise BadInput(f"ovnswap lab requires the Python package {missing[0]}", todo=extras.install_command("lab"))
     if shutil.which("kubectl") is None:
         print_message("note: kubectl not found; on Debian, install the package kubernetes-client")
-    # With a seed, keep the default releases so that later ovnswap versions reproduce the same run.
+    # Use current releases only if the user gave no seed and no cluster file. A seeded run keeps the original default
+    # releases, so that the same seed reproduces the same run in later ovnswap versions.
     if not (game_day or source.files) and source.options.seed is None:
         source = replace(source, releases=TODAY)
     if game_day == 0:
@@ -183,7 +184,8 @@ def status(watch: bool) -> None:
     if not watch:
         write("\n".join(fetch_status()), None)
         return
-    # On a terminal, redraw the status and keep the client's line visible. Otherwise, print it when it changes.
+    # On a terminal, redraw the status in place. Its last line describes the test client's writes, and is kept visible
+    # if the terminal is too small. Otherwise, print the status whenever the other lines change.
     console = progress_console()
     if can_redraw(console):
         from rich.live import Live
@@ -288,7 +290,8 @@ def _run_practice_session(
         if game_day is not None:
             server.call_between_requests(lambda: session.schedule_game_day_fault(game_day))
         print_message(f"on: {description}; the lab is removed when you exit")
-        # Point nested ovnswap commands at the lab, overriding any outer cluster. An empty value means unset.
+        # Make ovnswap commands in the lab's shell use the lab, even if the user's environment selects another cluster.
+        # An empty value counts as unset.
         variables = {"BACKEND": "kube", "CONTEXT": KUBECONFIG_NAME, "KUBECONFIG": "", "NAMESPACE": ""}
         variables["ALLOW_CLUSTER"] = server.cluster_uid()
         environment = surroundings.build_environment(folder, speed, os.environ)
@@ -344,7 +347,7 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
         try:
             deferred_signals: list[
                 int
-            ] = []  # Defer these signals until Popen returns, or the new process would be orphaned.
+            ] = []  # Defer SIGTERM and SIGHUP until Popen returns, or the new process would be orphaned.
             with handle_signals(
                 lambda number, _frame: deferred_signals.append(number), (signal.SIGTERM, signal.SIGHUP)
             ):

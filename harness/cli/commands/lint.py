@@ -38,10 +38,11 @@ from harness.util.tagged_text import has_tag
 def _read_procedures(
     content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool
 ) -> tuple[Runbook, ...]:
-    """Parse the file's procedures for the cluster in ``view``.
+    """Parse the procedures in a file for the cluster ``view``.
 
-    If ``lab`` is set and the file is an exported plan, the plan is translated to a node of the lab. That is ``node`` if
-    given, or else the lab's node with the plan's node name, or else any suitable node.
+    If ``lab`` is true, the cluster is simulated, so an exported plan must be translated to one of its nodes. The target
+    is ``node`` if given. Otherwise, it is the plan's own target if the lab has a node of that name, or else any
+    suitable node.
     """
     export = plan_export.read_export(source_file.decode(content, name), None) if lab else None
     if export is None:
@@ -171,7 +172,7 @@ def _read_or_run(
             )
             kept = [
                 result for result in findings if primary and result.rule != NOT_TRIED
-            ]  # The run has now exercised these lines.
+            ]  # Drop the NOT-TRIED findings, because the run has now executed those lines.
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), releases
         except BadInput as error:
             if not (isinstance(parse_error, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
@@ -197,8 +198,8 @@ def _is_release_known(source: ClusterSource, lab: ClusterSpec) -> bool:
 def _minimal_lab(requested: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
     """Return the smallest lab in which lint can run the runbook ``text``.
 
-    If ``requested`` lists the user's nodes, return it without the nodes that are not involved. Otherwise, model the lab
-    on ``view``.
+    ``requested`` is the lab that the command line specifies. If it copies the user's cluster, return it without the
+    nodes that are neither members, faulty nor used by the runbook. Otherwise, model the lab on the cluster ``view``.
     """
     inferred = runbook.spec_from_view(view, text)
     if not requested.nodes:

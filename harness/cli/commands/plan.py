@@ -76,7 +76,8 @@ def _plan(
     if source.lab_description:
         new_plan = replace_fields(new_plan, lab=source.spec().versions)
     else:
-        uid = (source.is_cluster and source.options.allow_cluster) or ""  # The UID was verified on connection.
+        # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
+        uid = (source.is_cluster and source.options.allow_cluster) or ""
         new_plan = replace_fields(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
     if source.is_cluster:
         from harness.operations.apply import check_release

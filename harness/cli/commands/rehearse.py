@@ -320,11 +320,13 @@ def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -
 
 
 def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
-    """Return the lab to rehearse in, which uses current Kubernetes, Kube-OVN and OVS releases by default.
+    """Return the lab to rehearse in, and select its default Kubernetes, Kube-OVN and OVS releases.
 
-    A saved ``plan`` uses the releases recorded in it, if any. Other input that may come from an earlier ovnswap version
-    keeps the older default releases, so that it reproduces the same run. This applies to plans without recorded
-    releases, the ``text`` of an exported plan, ``--seed``, ``--replay-schedule`` and ``--at``.
+    The default is normally the current releases. A saved ``plan`` uses the releases recorded in it, if any.
+
+    Some input may come from an earlier ovnswap version and must reproduce the same run, so it keeps the original
+    default releases. This applies to a saved plan without recorded releases, an exported plan (the file content
+    ``text``), ``--seed``, ``--replay-schedule`` and ``--at``.
     """
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
     if plan is not None:
@@ -387,8 +389,8 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
 def _validate_options(options: RehearseOptions, backend: str, subject: str) -> None:
     """Raise :class:`BadInput` for an unsupported backend or incompatible options.
 
-    Some options require a single run, and others require many. ``subject`` is an operation such as ``remove``, or
-    ``runbook``. On real servers, a runbook supports only single runs.
+    For example, ``--other-leader`` applies only to a single run, and ``--pairs`` only to a full rehearsal. ``subject``
+    is an operation such as ``remove``, or the word ``runbook``. On real servers, a runbook supports only single runs.
     """
     if backend not in ("sim", "ovsdb"):
         todo = "rehearse with --backend sim or ovsdb, or use ovnswap apply on this backend"
@@ -461,7 +463,7 @@ def _run_once(
         )
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and path is None:
-        del event_log[:-1]  # The events were already printed during the run.
+        del event_log[:-1]  # The events were already printed during the run, so print only the last line.
     write(data.dump(summary_data(summary, replay_arguments)) if output_format == "json" else "\n".join(event_log), path)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)

@@ -78,7 +78,8 @@ def status(
         todo = "use --backend kube, or pass files that are updated regularly"
         raise BadInput("--watch cannot watch a lab", why="each refresh would create a new lab", todo=todo)
     snapshot = take_snapshot(source, partly=True, whole=judge)
-    if source.unnamed:  # Omit the verdict, because it could be mistaken for one about the user's cluster.
+    # No cluster was specified, so this is an example. Omit the verdict, which could be mistaken for a real one.
+    if source.unnamed:
         report = build_status_report(snapshot.view, snapshot.files)
         if form == "json":
             write(data.dump({**data.status_data(report, snapshot.words, snapshot.assumptions), "example": True}), path)

@@ -1,4 +1,4 @@
-"""``ovnswap gate --list-affected``: decide what has to be gated after files have changed.
+"""``ovnswap gate --list-affected``: decide which runbooks and procedures to test after files have changed.
 
 A file is skipped only if it is known not to be a procedure. Any other file is listed or causes an error, so that
 ``ci/gate.sh`` cannot pass a change that was not evaluated.
@@ -28,9 +28,10 @@ IMAGE_EXTENSIONS = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 
 
 def list_affected(changed: Sequence[str], root: Path) -> list[str]:
-    """Return the gate arguments that cover the ``changed`` files, including procedures below ``root`` that import them.
+    """Return the arguments to pass to ``ovnswap gate`` so that it tests all ``changed`` files.
 
-    A file that does not exist is treated as deleted. Raise :class:`BadInput` for a file that cannot be evaluated.
+    These include the Python procedures below ``root`` that import a changed file. A file that does not exist is treated
+    as deleted. Raise :class:`BadInput` for a file that cannot be evaluated.
     """
     has_python = any(name.endswith(".py") for name in changed)
     modules = [(module, find_dependencies(module)) for module in find_procedure_modules(root)] if has_python else []
@@ -47,7 +48,10 @@ def list_affected(changed: Sequence[str], root: Path) -> list[str]:
 
 
 def check_not_procedure_module(name: str) -> None:
-    """Raise :class:`BadInput` with the right command if ``name`` is a module of procedures and not a script."""
+    """Reject the file ``name`` if it is a Python module that defines procedure functions and is not a script.
+
+    The gate takes such procedures as ``module:function``. The :class:`BadInput` error suggests that command.
+    """
     if not name.endswith(".py"):
         return
     try:

@@ -24,7 +24,10 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.errors import BadInput
 
 DEFAULT_BACKEND = "sim"
-"""The backend used if no cluster is specified. It touches nothing real, and every command prints its backend."""
+"""The backend used if no cluster is specified.
+
+The simulator is a safe default, because it cannot affect a real cluster and every command prints its backend.
+"""
 
 TEXT_OPTIONS = ("froms", "pods", "status_files", "nodes", "node_ips", "namespace")
 LAB_OPTIONS = ("members", "spares", "seed", "ovs", "time_scale", "begin")
@@ -59,11 +62,12 @@ class ClusterSource:
     def from_context(
         cls, context: click.Context, *, modifies_cluster: bool = False, pipes: bool = False
     ) -> ClusterSource:
-        """Determine the source from the command's options. Raises :class:`BadInput` if they conflict.
+        """Determine the source of the cluster from the command's options. Raises :class:`BadInput` if they conflict.
 
         Args:
-            modifies_cluster: Whether the command modifies the cluster. If so, files can serve only as the model for a
-            lab. pipes: Whether to read the cluster from stdin if no other source is specified.
+            modifies_cluster: Whether the command modifies the cluster. If so, files can only describe the cluster that
+                a lab copies.
+            pipes: Whether to read the cluster from stdin if no other source is specified.
         """
         options = ClusterOptions.from_params(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
@@ -113,9 +117,10 @@ class ClusterSource:
         return source
 
     def _selection_arguments(self, specified: set[str]) -> same_cluster.ClusterArguments:
-        """Return the arguments that select the same cluster in other commands.
+        """Return the arguments that select the same cluster in the commands that messages suggest.
 
-        If the cluster was read from files, commands that modify it get a placeholder for the context.
+        A command such as ``apply`` cannot act on files. If the cluster was read from files, such commands get the
+        placeholder ``--context NAME``.
         """
         options = self.options
         if self.is_cluster:
@@ -171,9 +176,11 @@ class ClusterSource:
         ]
 
     def check_node(self, node: str) -> None:
-        """Raise :class:`BadInput` if ``node`` looks like an input file, because the node is missing or misplaced.
+        """Raise :class:`BadInput` if the argument ``node`` is really an input file.
 
-        A file may have the same name as a node. Such a name has no directory part and no text file extension.
+        This happens if the user omits the node name, or puts it after the file. A file may also happen to have the name
+        of a node. That is accepted if a cluster was specified, all input files exist, and the name has no directory
+        part or text file extension.
         """
         missing = [path for path in self.files if path != "-" and not Path(path).exists()]
         is_text = "/" in node or Path(node).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")

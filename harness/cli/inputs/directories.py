@@ -14,8 +14,9 @@ _DATE_PATTERN = re.compile(r"(?<!\d)20\d\d([-_.]?)[01]\d\1[0-3]\d(?:[-_T.:]?\d\d
 def list_input_files(directory: Path, depth: int = MAX_DEPTH) -> list[Path]:
     """Return the non-hidden files of ``directory``, or an empty list if it is not a readable directory.
 
-    If subdirectories have dates in their names, the files of the newest are included, because the others describe an
-    older state. Other subdirectories are searched only if there are no files otherwise.
+    If subdirectories have dates in their names, also include the files of the newest one. The others describe an older
+    state of the cluster. Subdirectories without dates are searched only if the directory has neither files nor dated
+    subdirectories.
     """
     try:
         entries = sorted(entry for entry in directory.iterdir() if not entry.name.startswith("."))

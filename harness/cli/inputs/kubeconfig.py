@@ -25,8 +25,9 @@ KUBECONFIG_PARAMETERS = ("kube_context", "allow_cluster", "kubeconfig")
 def open_cluster(
     options: ClusterOptions, *, backups: Path | None = None, modifies_cluster: bool = False
 ) -> Iterator[KubernetesExecutor]:
-    """Connect to the cluster that ``options`` select. ``modifies_cluster`` allows the executor to create short-lived
-    pods.
+    """Connect to the cluster that ``options`` select, and close the connection on exit.
+
+    If ``modifies_cluster`` is true, the executor may create short-lived helper pods.
     """
     load_backend()
     same_cluster.set_current_cluster(same_cluster.real_cluster_arguments(options))

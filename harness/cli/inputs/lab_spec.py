@@ -17,9 +17,12 @@ from harness.util.tagged_text import has_tag
 
 
 def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_described: bool = False) -> ClusterSpec:
-    """Return the requested lab. If files are given, the lab copies their cluster, and its assumptions are printed.
+    """Return the specification of the lab that the command line requests.
 
-    If ``is_input_described`` is set, the caller has already printed the assumptions about the input itself.
+    If input files are given, the lab copies the cluster that they describe. Anything that had to be assumed about that
+    cluster is printed. Set ``is_input_described`` if the caller has already printed which servers the input does not
+    cover, so that this is not repeated.
+
     Raise :class:`BadInput` for invalid files and for options that have no effect.
     """
     if not source.files:

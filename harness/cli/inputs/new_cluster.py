@@ -57,10 +57,10 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
 
 
 def copy_to_lab(source: ClusterSource) -> ClusterSource:
-    """Replace a real cluster with a simulated copy of it. Return any other source unchanged.
+    """If ``source`` is a real cluster, return a source for a simulated copy of it. Otherwise, return it unchanged.
 
-    The copy is based on the input files, or else on the cluster's current state, which is only read. The collected file
-    is kept, because a run can be reproduced only in the same lab.
+    The copy is based on the input files. Without any, the read-only ``ovnswap collect`` script saves the cluster's
+    current state to a file. That file is kept, because it is needed to reproduce a run later.
     """
     if not source.is_cluster:
         return source
@@ -93,6 +93,9 @@ def copy_to_lab(source: ClusterSource) -> ClusterSource:
 
 
 def collected_file_path(context: str) -> Path:
-    """Return a path for a collected file. The context is sanitized, as it may be ``arn:aws:eks:...:cluster/prod``."""
+    """Return the path at which to save the state of the cluster with the kubeconfig context ``context``.
+
+    Special characters are replaced, because a context name can look like ``arn:aws:eks:...:cluster/prod``.
+    """
     name = re.sub(r"[^\w.-]+", "-", context)
     return state_directory() / "clusters" / f"{name}-{datetime.now(UTC):%Y%m%d-%H%M%S}.txt"

@@ -21,8 +21,9 @@ from harness.util.terminal_text import decode_lenient
 
 
 def read_bytes(name: str, alternative: str = "") -> bytes:
-    """Return the content of a file. Raise :class:`BadInput` if it is unreadable, with ``alternative`` added to the
-    fix.
+    """Return the content of the file ``name``, truncated to one byte more than ``MAX_RUNBOOK_BYTES``.
+
+    Raise :class:`BadInput` if the file is unreadable. The text ``alternative`` is appended to the suggested fix.
     """
     try:
         with Path(name).open("rb") as file:
@@ -62,9 +63,9 @@ def warn_unchecked_rollback(content: bytes, name: str) -> None:
 
 
 def check_single_procedure(content: bytes, name: str, label: str) -> None:
-    """Raise :class:`BadInput` if a file has several procedures, because a finding in one may not apply to another.
+    """Raise :class:`BadInput` if a file has several procedures, so that the user selects one with ``--verb``.
 
-    ``label`` is the key of the label by which ovn-central selects nodes.
+    The procedures may target different nodes. ``label`` is the key of the label by which ovn-central selects nodes.
     """
     procedures = runbook.list_procedures(content, name, label)
     if len(procedures) < 2:
@@ -83,7 +84,10 @@ def check_single_procedure(content: bytes, name: str, label: str) -> None:
 
 
 def calls_other_files(name: str) -> bool:
-    """Return whether the program can run here and calls neighboring files, which may contain its commands."""
+    """Return whether the program ``name`` can run on this machine and calls other files next to it.
+
+    Such a program can change a cluster even if it has no cluster commands of its own.
+    """
     return not unavailable_reason(name) and bool(find_called_files(Path(name), read_script(Path(name)))[1])
 
 
@@ -120,5 +124,6 @@ class PassthroughCommand(SectionCommand):
         except click.MissingParameter:
             if separator == len(args):
                 raise
-            ctx.meta[ARGUMENTS] = ()  # Here, -- precedes a file name that starts with a dash.
+            # A required argument is missing before --, so here -- only protects a file name that starts with a dash.
+            ctx.meta[ARGUMENTS] = ()
             return super().parse_args(ctx, args)

@@ -38,7 +38,10 @@ class SelectedRunbook:
     uses_user_cluster: bool = False
     """Whether the lab copies the user's cluster, so that the runbook's server IDs are valid in it."""
     is_single_run: bool = False
-    """Whether only one run was requested. It gives no overall verdict, so the runbook's end may be left unsimulated."""
+    """Whether only one run was requested.
+
+    A single run gives no overall verdict, so it may stop early at a line that cannot be simulated.
+    """
     plan: Plan | None = None
     """The plan, if the file is a saved plan that is to be applied to another node."""
 
@@ -46,11 +49,11 @@ class SelectedRunbook:
 def lab_for_runbook(
     context: click.Context, requested_spec: ClusterSpec, inferred_cluster: runbook.InferredCluster, node: str
 ) -> ClusterSpec:
-    """Return the lab for a runbook procedure. By default, it is ``inferred_cluster``, the cluster that the runbook
-    describes.
+    """Return the lab in which to run a runbook's procedure.
 
-    ``requested_spec`` is the lab that the command-line options specify. It is used instead if the user set the number
-    of members or spares, or chose a ``node`` that the runbook's cluster lacks.
+    By default, the lab copies ``inferred_cluster``, the cluster that the runbook describes. ``requested_spec`` is the
+    lab that the command-line options specify. It is used instead if the user set the number of members or spares, or
+    chose a ``node`` that the runbook's cluster lacks.
     """
     sources = {context.get_parameter_source(option) for option in ("members", "spares")}
     has_size_option = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
@@ -70,9 +73,9 @@ def select_procedure_and_lab(
     uses_user_cluster: bool,
     is_single_run: bool,
 ) -> tuple[PlanRequest, ClusterSpec, bool | None]:
-    """Return the procedure, its lab, and whether that lab is the cluster that the runbook describes.
+    """Return the runbook's procedure, the lab to run it in, and whether the lab has the nodes that the runbook names.
 
-    The last value is None if the lab copies the user's cluster or ``ovnswap plan`` wrote the file.
+    The last value is None if the lab copies the user's cluster, or if ``ovnswap plan`` wrote the file.
     """
     selected = replace(selected, uses_user_cluster=uses_user_cluster, is_single_run=is_single_run)
     with parsing_file(selected.name):
@@ -160,7 +163,7 @@ def _check_membership(name: str, verb: str, node: Node, view: ClusterView) -> No
         raise BadInput(f"{name} adds {node.name}, which is already a member in this lab", todo=todo)
     if (
         verb == PlanVerb.REMOVE and all(hosts) and not any(is_member)
-    ):  # The membership is unknown if no server responds.
+    ):  # If no server responds, the membership is unknown, so do not reject the node.
         others = [candidate.name for candidate in view.nodes if any(candidate.address in members for members in hosts)]
         todo = f"use --node {' or '.join(others)}"
         raise BadInput(f"{name} removes {node.name}, which is not a member in this lab", todo=todo)

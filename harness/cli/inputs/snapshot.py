@@ -25,7 +25,10 @@ from harness.report.status import IncompleteChange
 STALE_AFTER_HOURS = 2
 """The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""
 FILES_NOT_VERIFIED = "the members' database files are intact (not verified; ovnswap check and apply verify them)"
-"""The assumption of a live status report. A server keeps running from memory after its file is damaged."""
+"""The assumption that ``ovnswap status`` prints for a real cluster, because it does not verify the database files.
+
+A server keeps running from memory after its file is damaged, so a healthy server does not prove an intact file.
+"""
 LOGS_NOT_READ = (
     "failed to read the logs of {}, which may show the cause (this needs the role ovnswap-logs in ci/rbac.yaml)"
 )
@@ -35,7 +38,14 @@ _KUBERNETES_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 @dataclass(frozen=True, slots=True)
 class ClusterSnapshot:
-    """The cluster state for read-only commands, with its source and notes on assumptions and unreadable input."""
+    """The state of a cluster at one point in time, as read-only commands use it.
+
+    Attributes:
+        words: A description of the source, such as the names of the input files.
+        files: The database files on each node, or None if they are unknown.
+        assumptions: The facts that had to be assumed, because the input does not show them.
+        unread: The input lines that could not be parsed.
+    """
 
     view: ClusterView
     words: str
@@ -48,7 +58,7 @@ class ClusterSnapshot:
     read_at: datetime | None = field(default_factory=lambda: datetime.now(UTC))
     """The time at which the cluster was read. For files, this is the newest timestamp, or None if they have none."""
     example: bool = False
-    """Whether this is an example lab that the user did not request (:attr:`ClusterSource.unnamed`)."""
+    """Whether this is the example lab that is shown if the user specifies no cluster."""
 
     @property
     def age(self) -> str:
@@ -70,7 +80,8 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
 
         with cluster.open_cluster(source.options) as executor:
             view, files = inspect_cluster(executor)
-            if not partly:  # Reading every file is too expensive for a status report, which may be polled.
+            # `partly` is set for a status report. It may be polled, so reading every database file would cost too much.
+            if not partly:
                 view = executor.verify_files(view)
             is_running = all(view.leader(database) is not None for database in DATABASES)
             assumptions = (FILES_NOT_VERIFIED,) if partly and is_running else ()
@@ -123,7 +134,9 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
             parsed = combine(texts)
         except BadInput as error:
             damage = {} if whole else {text: failure for text in texts if (failure := _parse_error(text))}
-            if len(damage) in (0, len(texts)):  # An unreadable file probably held the missing data.
+            # Skipping damaged files cannot help if none or all are damaged. If a file was unreadable, report that error
+            # instead, because the file probably held the missing data.
+            if len(damage) in (0, len(texts)):
                 raise (unreadable[0][1] if unreadable else error) from None
             parsed = combine([text for text in texts if text not in damage])
             unreadable += [(text.name, failure) for text, failure in damage.items()]

@@ -31,7 +31,7 @@ def has_input() -> bool:
             if not part or part.strip():
                 return bool(part)
             stream.read(len(part))  # Skip whitespace, which may be the only input.
-    except OSError:  # Test replacements for stdin also raise this.
+    except OSError:  # A replacement for stdin that has no file descriptor, as in tests, also raises this.
         pass
     return False
 

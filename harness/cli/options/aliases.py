@@ -34,5 +34,8 @@ class AliasedOption(click.Option):
 
 
 def aliased_option(preferred: str, legacy: str, parameter: str, **settings: Any) -> Callable[[Any], Any]:
-    """Declare an option with two names. Help shows ``preferred`` first, and its variable takes precedence."""
+    """Declare an option that has a ``preferred`` name and a ``legacy`` name.
+
+    Help shows the preferred name first. If the environment variables of both names are set, the preferred one wins.
+    """
     return click.option(preferred, legacy, parameter, cls=AliasedOption, **settings)

@@ -1,4 +1,7 @@
-"""The options ``--time-budget`` and ``--at-least``. The minimum coverage applies regardless of the budget."""
+"""The options ``--time-budget``, which limits the time for testing, and ``--at-least``, the coverage to require.
+
+If the time runs out before the required coverage is reached, the result is inconclusive.
+"""
 
 from __future__ import annotations
 

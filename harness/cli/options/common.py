@@ -167,7 +167,10 @@ kubeconfig_options = combine_options(
 
 
 def _build_source_options(*, texts: bool, kubeconfig: bool = True) -> Decorator:
-    """Declare the options that select a cluster. Those for kubectl output are hidden unless ``texts`` is set."""
+    """Declare the options that select a cluster.
+
+    The options for saved kubectl output, such as ``--pods``, are hidden from the help unless ``texts`` is true.
+    """
     text = help_section(PASTED_OUTPUT_SECTION, _text_options(hidden=not texts))
     real = [help_section(KUBE_SECTION, kubeconfig_options)] if kubeconfig else []
     return combine_options(
@@ -182,11 +185,17 @@ source_options = _build_source_options(texts=True)
 """The options that select a cluster from files, a lab or a kubeconfig."""
 
 lab_options = _build_source_options(texts=False, kubeconfig=False)
-"""The options for a lab, which may copy a cluster file. ``--pods`` and the like are accepted only to explain why not.
+"""The options that configure a lab, which may copy the cluster in a ``--from`` file.
+
+``--pods`` and similar options are hidden. They are accepted only so that the command can reject them with a clear
+error.
 """
 
 run_options = _build_source_options(texts=False)
-"""The options that select a lab or a real cluster. ``--from`` and ``--pods`` work as in :data:`lab_options`."""
+"""The options that select a lab or a real cluster.
+
+``--from`` names a cluster for a lab to copy. ``--pods`` and similar options are hidden, and only produce an error.
+"""
 
 namespace_option = click.option(
     "-n", "--namespace", metavar="NAME", help="Kube-OVN's namespace. Default: auto-detected."
@@ -262,7 +271,10 @@ acceptance_options = combine_options(
         "server IDs. Use it only while nothing else is changing the cluster.",
     ),
 )
-"""The options that allow a change which preflight checks would otherwise refuse. The refusal suggests them."""
+"""The options that allow a change which the preflight checks would otherwise refuse.
+
+When a check refuses a change, its message suggests the matching option.
+"""
 
 
 class ProcedureName(click.ParamType):  # type: ignore[type-arg]  # Older click releases have no type parameter.
@@ -274,7 +286,8 @@ class ProcedureName(click.ParamType):  # type: ignore[type-arg]  # Older click r
         self.built_in = built_in
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from harness.procedures.plan import is_python_procedure  # Most commands start without the planner.
+        # Imported lazily, because most commands do not need the planner.
+        from harness.procedures.plan import is_python_procedure
 
         if value not in self.built_in and not is_python_procedure(value):
             self.fail(f"{value!r} is not one of {', '.join(map(repr, self.built_in))}, or MODULE:FUNCTION.", param, ctx)

@@ -13,7 +13,10 @@ from harness.cli.options.values import ClusterOptions
 from harness.errors import OvnswapError
 
 DEFAULT_CLUSTER_FILE = "cluster.txt"
-"""The file to read if no cluster is specified yet. File arguments follow the node, so they are entered later."""
+"""The cluster file to read if the command line does not name one yet.
+
+The file argument comes after the node name, so the user has usually not entered it when completing the node.
+"""
 
 
 def complete_members(context: click.Context, _parameter: click.Parameter, prefix: str) -> list[str]:
@@ -38,7 +41,8 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     from harness.cli.inputs.files import TextFiles
     from harness.cluster import CENTRAL
 
-    line = split_arg_string(os.environ.get("COMP_WORDS", ""))  # click omits the words after the cursor.
+    # Read the whole command line from COMP_WORDS, because click omits the words after the cursor.
+    line = split_arg_string(os.environ.get("COMP_WORDS", ""))
     values = [word.partition("=")[2] or word for word in line[1:] if word.partition("=")[2] or word[:1] != "-"]
     options = ClusterOptions.from_params({name: value for name, value in context.params.items() if value is not None})
     candidates = [*options.froms, *options.files, *values]

@@ -95,7 +95,11 @@ control_options = combine_options(
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
-    """The parsed options of a run. ``command`` is the command line without its output options."""
+    """The parsed options of a command that runs a plan.
+
+    ``command`` is the command line without its output options. ``stamp`` is the unique part of the run's ID. ``form``
+    and ``path`` are the output format (``-o``) and the output file (``-f``).
+    """
 
     command: str
     stamp: str

@@ -24,7 +24,10 @@ class OptionGroup:
 
 @dataclass(frozen=True, slots=True)
 class ClusterOptions(OptionGroup):
-    """The options that select a cluster from files, a lab or a kubeconfig."""
+    """The options that select a cluster from files, a lab or a kubeconfig.
+
+    ``froms`` holds the values of ``--from``, and ``begin`` those of ``--initial-fault``.
+    """
 
     backend: str | None = None
     files: tuple[str, ...] = ()
@@ -48,7 +51,8 @@ class ClusterOptions(OptionGroup):
 
 
 def selected_versions(options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS) -> Versions:
-    """Return ``base_versions`` with the command line's release overrides. Raises :class:`BadInput` if one is
-    invalid.
+    """Return ``base_versions`` with the releases from ``--kubernetes``, ``--kube-ovn`` and ``--ovs`` applied.
+
+    Raises :class:`BadInput` if one of these options is invalid.
     """
     return override_versions(base_versions, options.kubernetes, options.kube_ovn, options.ovs)

@@ -46,7 +46,7 @@ class VerbGroup(SectionGroup):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         args = args if ctx.resilient_parsing else expand_procedure_argument(args, self.commands.values())
         subjects = [index for index, word in enumerate(args) if word in self._verbs or self.is_fallback_argument(word)]
-        # The user expects -f to work as in kubectl apply.
+        # Detect `-f PLAN.json`. The user expects -f to name an input file, as in kubectl apply.
         if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:
             raise BadInput(
                 "-f specifies an output file, not an input", todo=f"ovnswap {self.name} {shlex.join(args[1:])}"
@@ -93,7 +93,11 @@ class PlanGroup(VerbGroup):
 
 
 class FileGroup(PlanGroup):
-    """A :class:`PlanGroup` that accepts any file or ``-``. ``endings`` distinguish a misspelled file from a verb."""
+    """A :class:`PlanGroup` that accepts any file, or ``-`` for stdin, in place of a verb.
+
+    An argument that has one of the extensions in ``endings`` counts as a file even if it does not exist. The user then
+    gets an error about a missing file, and not about an unknown verb.
+    """
 
     endings: tuple[str, ...] = PLAN_EXTENSIONS
 
@@ -208,10 +212,10 @@ def add_saved_plan_command(
 
 
 def adapt_lab_to_request(request: PlanRequest | None, spec: ClusterSpec) -> ClusterSpec:
-    """Adapt the lab ``spec`` to the plan request ``request``.
+    """Return the lab ``spec`` with the changes that the plan request ``request`` needs.
 
-    For a restore, the lab takes the identity of the installation that the backup came from. Raises :class:`BadInput` if
-    the file is not a backup.
+    Only a restore needs one. The lab takes the installation ID from the backup, so that the backup appears to come from
+    this lab. Raises :class:`BadInput` if the file is not a backup.
     """
     if request is None or request.verb != PlanVerb.RESTORE:
         return spec
