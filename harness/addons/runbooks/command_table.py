@@ -16,7 +16,7 @@ from harness.addons.runbooks.formats.source_file import Heading
 from harness.cluster import DATABASES
 
 DATABASE_FILE_NAMES = tuple(name for database in DATABASES for name in (database.file, database.header))
-"""The relevant file names in the database directory."""
+"""The names of the nb and sb database files, and of the copies of their Raft headers that the start script saves."""
 RUNTIME_PATHS = r"(?:(?:/var)?/run/(?:ovn|openvswitch)|/etc/(?:origin/)?openvswitch|/var/lib/openvswitch)(?:/\S*)?"
 """Paths other than the database directory that running servers and ovs-ovn pods need."""
 UNKNOWN_HOST = (
@@ -25,13 +25,19 @@ UNKNOWN_HOST = (
 UNVERIFIED_FILE = "ovnswap cannot check the database file that this command installs"
 PLUGIN_RESTORE = "the effect of the plugin's restore depends on the Kube-OVN release and on the first node's file"
 REBUILD_REASONS = (UNVERIFIED_FILE, PLUGIN_RESTORE)
-"""The reasons of the commands that identify a procedure as a recovery."""
+"""The ``why`` values of unsimulated commands that restore a database.
+
+Such a command marks a procedure as a recovery.
+"""
 NO_MATCHING_RULE = "no lint rule covers this command, so its effect on the members can only be found by running it"
 _KNOWN_WITHOUT_STEP = re.compile(
     r"kubectl (?:ko (?:[ns]b restore|reload|\w+ctl)|apply|create|replace|edit|run|debug|patch|set|annotate|rollout undo"
     r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh|\S*/|.*cluster/)"
 )
-"""A pattern for commands that are not converted to a step, but are not errors if their program is a known one."""
+"""Matches commands that have no corresponding step, but are valid if their program is a known one.
+
+They are reported as not simulated rather than as not understood.
+"""
 _PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
 _NODE_PATTERN = r"(?P<node>(?!-)\S+)"
 _DATABASE_PATTERN = r"(?P<db>nb|sb)"
@@ -49,7 +55,11 @@ _IN_POD = (
 
 @dataclass(frozen=True, slots=True)
 class CommandForm:
-    """A command form. ``pattern`` is matched against the command line without its namespace options."""
+    """One way to write a supported command.
+
+    ``verb`` names the action, such as ``kick``. ``pattern`` is matched against the command line without its namespace
+    options.
+    """
 
     verb: str
     example: str
@@ -175,14 +185,21 @@ _MAX_MENTION_WORDS = 16
 _COMMAND_END = r"(?=[.,;:)!?。，；：）]*(?:\s|$))"
 """A lookahead for the end of a command inside a sentence."""
 _NAME_GROUPS = ("node", "id", "pod", "dir")
-"""The pattern groups that hold the name of an object."""
+"""The named regex groups in :data:`COMMAND_FORMS` that capture a node, a server ID, a pod or a directory."""
 _GENERIC_POD_NAME_PATTERN = re.compile(r"pod|name|central|^<\w\w?>$", re.IGNORECASE)
-"""Text that marks a pod name as a generic placeholder or as ovn-central."""
+"""Matches a pod name that may refer to ovn-central: it contains "central", or is a generic placeholder like <POD>."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunbookCommand:
-    """A recognized command, with its action name (``verb``) and the groups that its pattern matched."""
+    """A recognized command of a runbook.
+
+    Attributes:
+        verb: The action name, such as ``kick``.
+        parts: The arguments that the command's pattern captured, by group name. ``command["node"]`` returns one.
+        prose: The runbook's text above the command.
+        output: The example output that the runbook shows below the command.
+    """
 
     verb: str
     line: int
@@ -291,7 +308,8 @@ def parse_command(argv: list[str], line: int, text: str, prose: str = "") -> Run
 def extract_mentioned_command(text: str) -> str:
     """Return the leading words of ``text`` if they start with a mutating command, or "" otherwise.
 
-    The arguments must resemble real names, so that a sentence about a command is not mistaken for one.
+    Each node, ID, pod or directory argument must contain a digit or punctuation, as real names and placeholders do.
+    Otherwise, a sentence such as "kubectl drain evicts the pods" would be mistaken for a command.
     """
     words = text.split()[:_MAX_MENTION_WORDS]
     normalized = " ".join(normalize_command(strip_wrappers(words)))
@@ -307,7 +325,10 @@ def extract_mentioned_command(text: str) -> str:
 
 
 def _describe_expected(argv: list[str]) -> str:
-    """Describe the expected command, usually with the example that shares the most leading words."""
+    """Describe what was expected instead of the unrecognized command ``argv``, for an error message.
+
+    The description usually quotes the supported example that shares the most leading words with ``argv``.
+    """
     if argv[:2] == ["kubectl", "exec"] and "--" not in argv:
         return (
             "`--` before the command to run in the pod, because kubectl otherwise parses that command's "

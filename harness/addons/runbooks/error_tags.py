@@ -28,11 +28,11 @@ class ReadFailure(Enum):
 
 
 class RunbookProblem(Enum):
-    """Problems with single lines and with runs."""
+    """Tags for the messages about a runbook line, a lint finding or a run, so that no caller matches their text."""
 
     EXECUTION_LIMIT = auto()
     """The line was not recognized because the interpreter reached its limit on loops or on the size of a value."""
     OMISSION = auto()
-    """A lint finding reports a missing step, which a program that failed early had no chance to run."""
+    """The lint finding reports a missing step. If the program failed early, it may just not have reached that step."""
     NO_EFFECT = auto()
     """The program exited with code 0 and changed nothing."""

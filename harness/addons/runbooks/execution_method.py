@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 INTERPRETER_METHOD = "played"
-"""The name of the built-in interpreter in the ``way`` key of JSON reports. Details can follow it."""
+"""The value of the ``way`` key in JSON reports if the built-in interpreter ran the file. Details may be appended."""
 
 
 def format_execution_method(method: str) -> str:
-    """Return the text for a human-readable report, in which the interpreter's JSON name is replaced."""
+    """Convert ``method``, the value of the JSON key ``way``, to a phrase for a human-readable report."""
     if method.startswith(INTERPRETER_METHOD):
         return f"run in the built-in interpreter{method.removeprefix(INTERPRETER_METHOD)}"
     return method

@@ -1,7 +1,8 @@
 """Infer the cluster that a runbook is written for, so that a matching lab can be created.
 
-Names, addresses, server IDs, the namespace, the label and the directory come from the file. A member without a name is
-named after its address. An unknown server ID is assigned to the departing member.
+Node names, addresses, server IDs, the namespace, the node label and the database directory come from the file. A member
+without a name is named after its address. If the file kicks a server ID without showing its address, the ID is assumed
+to belong to the departing member.
 """
 
 from __future__ import annotations
@@ -88,7 +89,11 @@ class MentionedNodes:
 
     @property
     def addresses(self) -> list[str]:
-        """The member addresses, taken from the first of the longest address lists, or else from the named nodes."""
+        """The addresses that most likely belong to the members.
+
+        These are the addresses of the longest list in the file, or of the first such list if there is a tie. A file
+        without lists yields the addresses that appear next to node names, if there are at least two.
+        """
         if self.address_lists:
             return [*max(self.address_lists, key=len)]
         return [*self.nodes.values()] if len(self.nodes) > 1 else []
@@ -96,8 +101,8 @@ class MentionedNodes:
     def guess_target_address(self, *, is_joining: bool, other: str = "") -> str:
         """Guess the address of the joining node if ``is_joining`` is set, or else of the departing node.
 
-        Return "" if there is no candidate. ``other`` is the address of the other node in a replacement, which is
-        avoided.
+        Return "" if there is no candidate. A replacement involves two nodes. If the address of one is already known,
+        pass it as ``other``, so that other candidates are preferred.
         """
         keywords, opposite = (_NEW, _OLD) if is_joining else (_OLD, _NEW)
         unlisted = {
@@ -110,7 +115,7 @@ class MentionedNodes:
         differ = [
             at for at in listed if at != other and any(at not in address_list for address_list in self.address_lists)
         ]
-        # Ignore other networks, whose addresses are often name servers.
+        # Ignore addresses outside the members' /16 network, which often belong to name servers.
         network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""
         unnamed = [at for at in unlisted if at not in self.nodes.values() and at.startswith(network)]
         if candidates := [*described, *(unnamed if len(unnamed) == 1 else ()), *differ]:
@@ -124,11 +129,12 @@ class MentionedNodes:
 
 @dataclass(frozen=True, slots=True)
 class InferredCluster:
-    """The cluster that one procedure is written for.
+    """The cluster that one procedure of a runbook is written for.
 
-    The procedure starts at ``line`` and performs the operation ``verb``, such as ``remove``, on ``node``.
-    ``is_cluster_specific`` is true if the procedure applies only to this cluster. That holds for a replacement, and for
-    a file that uses addresses or IDs without a listing that maps them to nodes.
+    The procedure starts at line ``line``. ``verb`` is its operation, such as ``remove``, and ``node`` is the node that
+    it acts on. ``is_cluster_specific`` is true if the procedure cannot be mapped to another cluster. That is the case
+    for a replacement. It is also the case if the file uses addresses or server IDs, but has no listing that shows their
+    nodes.
     """
 
     verb: str
@@ -151,11 +157,12 @@ class InferredCluster:
         return "; ".join([members, *([f"other nodes {', '.join(spares)}"] if spares else []), *settings])
 
     def retarget(self, text: str, spec: ClusterSpec, node: str) -> tuple[str, ClusterSpec]:
-        """Rewrite the runbook ``text`` so that it applies to ``node`` in the cluster ``spec``.
+        """Rewrite the runbook ``text`` so that it applies to the node ``node`` in the cluster ``spec``.
 
-        Return the new text, and a copy of ``spec`` that uses the server IDs from the file. The other members are mapped
-        in order. A list of all other members is expanded to those of ``spec``, and the ovn-central replica count is
-        adjusted to match. Text that is already written for this node and cluster is returned unchanged.
+        Return the new text, and a copy of ``spec`` that uses the server IDs from the file. The file's remaining members
+        are mapped to those of ``spec`` by position. If ``spec`` has more members, they are added to each address list
+        that names all remaining members. The ovn-central replica count is adjusted by the difference in size. Text that
+        is already written for this node and cluster is returned unchanged.
         """
         mentioned = {at for at in self.spec.addresses() if re.search(rf"(?<![\w.]){re.escape(at)}\b", text)}
         if spec.nodes and (self.node == node if self.has_named_target else mentioned <= {*spec.addresses()}):
@@ -222,9 +229,9 @@ def infer_procedure_cluster(
 ) -> InferredCluster:
     """Infer the cluster at the start of the procedure ``section``.
 
-    ``text`` is the whole file, and ``example`` holds the kubectl listings and Raft statuses shown in it. These describe
-    the state before the file's first procedure, and ``first`` is true if ``section`` is that procedure.
-    ``default_spec`` provides the default settings.
+    ``text`` is the whole file, and ``example`` holds the kubectl listings and Raft statuses shown in it. They describe
+    the cluster before the file's first procedure, so they may be outdated for later ones. ``first`` is true if
+    ``section`` is the first procedure. ``default_spec`` provides the default settings.
     """
     mentioned = MentionedNodes.from_text(text)
     pairs = {**mentioned.nodes, **example.nodes}
@@ -354,7 +361,8 @@ def _infer_members(
     if not members or members == [address]:
         others = _count_other_members(section) + (section.verb == PlanVerb.RECOVER and not address)
         members = list(replace(DEFAULT_SPEC, members=others).addresses())
-        if address:  # Use the preceding addresses, or the following ones if there are too few.
+        # Give the other members the addresses just below the target's, or just above it if too few are below.
+        if address:
             at = ipaddress.ip_address(address)
             first = -others if int(at) % 256 > others else 1
             members = [str(at + step) for step in range(first, first + others)]
@@ -367,13 +375,14 @@ def _infer_members(
     ):
         members = _insert_address(
             members, next_free_address([*members, address] if address else members)
-        )  # The list is missing a member.
+        )  # The final replica count exceeds the remaining members, so the file's address list must be incomplete.
     if (
         not address
         and (known or section.verb == PlanVerb.RECOVER)
         and (not from_commands or section.verb not in (PlanVerb.REMOVE, PlanVerb.REPLACE))
     ):
-        # The first node of NODE_IPS bootstraps the new cluster.
+        # Assume that a recovery targets the first node of NODE_IPS, which bootstraps the new cluster. Assume that any
+        # other procedure targets the last node.
         return members, members[0 if section.verb == PlanVerb.RECOVER else -1]
     address = address or next_free_address(members)
     return (members if address in members else _insert_address(members, address)), address
@@ -393,12 +402,15 @@ def _address_sort_key(address: str) -> tuple[int, int]:
 
 
 def next_free_address(taken: Sequence[str]) -> str:
-    """Return an unused address: the first single-address gap in ``taken``, or else the next higher address."""
+    """Return an address that is not in ``taken``.
+
+    Prefer a gap of exactly one address, such as .4 between .3 and .5. Otherwise, use the address after the highest.
+    """
     return next(_free_addresses(taken)) if taken else DEFAULT_SPEC.addresses()[0]
 
 
 def _free_addresses(taken: Sequence[str]) -> Iterator[str]:
-    """Yield addresses that are not in ``taken``, starting with single-address gaps."""
+    """Yield addresses that are not in ``taken``: first those in gaps of exactly one address, then higher addresses."""
     ordered = sorted(
         {ipaddress.ip_address(address) for address in taken}, key=lambda current: (current.version, int(current))
     )
@@ -414,13 +426,14 @@ def _name_from_address(address: str) -> str:
 def _assign_names(
     target_name: str, named: Sequence[str], address: str, members: Sequence[str], names: dict[str, str]
 ) -> dict[str, str]:
-    """Extend ``names``, which maps addresses to node names.
+    """Return the mapping ``names``, from address to node name, extended with the node names in ``named``.
 
-    Names without an address are assigned to the unnamed members in order, and then to unused addresses.
+    ``target_name`` is assigned to ``address``. The other names that have no address yet are assigned to the unnamed
+    members by position, and then to unused addresses.
     """
     if target_name:
         names[address] = target_name
-    # This may be the example cluster of the Kube-OVN documentation.
+    # If all names are from the example cluster of the Kube-OVN documentation, take the missing names from it too.
     if {*names.values(), *named} <= set(_EXAMPLE_NODES_BY_ADDRESS.values()):
         others = {at: name for at, name in _EXAMPLE_NODES_BY_ADDRESS.items() if name not in (*names.values(), *named)}
         names = {**{at: others[at] for at in (*members, address) if at in others}, **names}
@@ -436,9 +449,10 @@ def _assign_names(
 def _infer_server_ids(
     section: ProcedureSection, address: str, members: Sequence[str], example: ExampleCluster
 ) -> tuple[ServerId, ...]:
-    """Return the members' server IDs from the statuses in the file.
+    """Return the members' server IDs from the Raft statuses that the file shows.
 
-    A kicked ID that no status shows is assigned to the departing member. Further such IDs go to other members.
+    If the file kicks an ID that no status shows, the ID is assigned to the departing member at ``address``. Any further
+    unknown IDs are assigned to other members.
     """
     server_ids: list[ServerId] = []
     for database in DATABASES:

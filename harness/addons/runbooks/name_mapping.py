@@ -34,7 +34,11 @@ def is_placeholder(text: str) -> bool:
 
 @dataclass(slots=True)
 class ExampleCluster:
-    """The example cluster in a file, with addresses by node name and by database and server ID."""
+    """The cluster that a runbook's listings and commands describe.
+
+    ``nodes`` maps node names to addresses. ``ids`` maps (database, short server ID) to addresses. ``members`` lists the
+    member addresses in order.
+    """
 
     nodes: dict[str, str] = field(default_factory=dict)
     ids: dict[tuple[Database, str], str] = field(default_factory=dict)
@@ -71,9 +75,7 @@ class ExampleCluster:
         return example
 
     def with_defaults(self, original_spec: ClusterSpec) -> ExampleCluster:
-        """Return a copy with missing node names and server IDs filled in from the cluster specification
-        ``original_spec``.
-        """
+        """Return a copy in which missing node names and server IDs are taken from the cluster ``original_spec``."""
         nodes = dict(self.nodes)
         nodes |= {name: address for name, address in original_spec.nodes if address not in self.nodes.values()}
         default_ids = {(server_id.database, server_id.begins[:4]): server_id.address for server_id in original_spec.ids}
@@ -86,7 +88,7 @@ class ExampleCluster:
 
 
 class Unbound(Exception):
-    """An argument cannot be mapped to the cluster.
+    """A node, address or other argument of a runbook command has no counterpart in the target cluster.
 
     The message describes what was expected. ``fails`` is the reason why the command would fail on that cluster.
     """
@@ -98,10 +100,10 @@ class Unbound(Exception):
 
 @dataclass(frozen=True, slots=True)
 class NameMapping:
-    """A mapping from a runbook's example cluster to the target cluster.
+    """A mapping from a runbook's example cluster to the target cluster, which ``view`` describes.
 
-    ``target_name`` is the runbook's name for its target node, or "" if it uses a placeholder. ``target_address`` is
-    that node's address in the runbook.
+    ``node`` is the node of the target cluster that the procedure acts on. ``target_name`` is the runbook's name for
+    that node, or "" if it uses a placeholder. ``target_address`` is the runbook's address for that node.
     """
 
     view: ClusterView
@@ -113,9 +115,9 @@ class NameMapping:
     """The NODE_IPS of the target cluster."""
     is_lab: bool = False
     may_match_cluster: bool = True
-    """Whether the runbook may be written for the target cluster itself, and not for an example cluster.
+    """Whether the runbook's names and addresses may be those of the target cluster, rather than of an example cluster.
 
-    If so, its address lists are used as written, without adding the members that they omit.
+    If they are, its address lists are used as written, without adding the members that they omit.
     """
     newcomer: Node | None = None
     """The new node of a replacement. ``new_node_name`` is the runbook's name or placeholder for it."""
@@ -144,7 +146,8 @@ class NameMapping:
             return self.map_node_name(text)
         pod = next((pod for pod in self.view.pods_of("ovn-central") if pod.name == text), None)
         if pod is None or pod.node is None:
-            if self.is_lab:  # Use the node from the file's own listing, or else the target node.
+            # A lab has its own pod names. Look up the pod's node in the runbook's listing, or else use the target node.
+            if self.is_lab:
                 return self.map_node_name(self.example.pods.get(text, self.node.name))
             raise Unbound(
                 f"an ovn-central pod of the cluster, or <POD>, instead of {text}",
@@ -171,8 +174,9 @@ class NameMapping:
     def map_address_list(self, value: str, is_joining: bool) -> tuple[str, ...]:
         """Translate the runbook's address list ``value`` to addresses of the target cluster.
 
-        A list that has all of the example's other members gets all of the target cluster's other members, even if the
-        two clusters differ in size. ``is_joining`` is true if a list with placeholders includes the target node.
+        If the list has all members of the example other than the target node, the result has all such members of the
+        target cluster. This holds even if the two clusters differ in size. If the list has placeholders, ``is_joining``
+        decides whether the result includes the target node.
         """
         items = split_list(value)
         if any(is_placeholder(item) for item in items):
@@ -226,7 +230,7 @@ class NameMapping:
 
     @property
     def _is_literal(self) -> bool:
-        """Whether the file is written for the target cluster itself."""
+        """Whether the runbook uses the real addresses of the target cluster, so that they need no translation."""
         return (
             self.may_match_cluster
             and self.target_name in ("", self.node.name)
@@ -234,7 +238,7 @@ class NameMapping:
         )
 
     def _other_members(self) -> tuple[list[str], tuple[str, ...]]:
-        """Return the non-target members of the example and of the cluster, each in order."""
+        """Return the addresses of the members other than the target node, in the example and in the real cluster."""
         targets = self.target_address, self.example.nodes.get(self.new_node_name)
         example_members = [address for address in self.example.members if address not in targets]
         return example_members, tuple(address for address in self.node_ips if address != self.node.address)

@@ -52,7 +52,7 @@ _OPENS_SHELL = re.compile(
 )
 _PLACEHOLDER_PATTERN = re.compile(f"{PLACEHOLDER_OPEN}([^{PLACEHOLDER_CLOSE}]*){PLACEHOLDER_CLOSE}")
 _SUBSTITUTED_PROGRAMS = ("kubectl", "helm", "grep", "awk", "sed", "cd", *NODE_PROGRAMS, "ovs-appctl", "ovn-appctl")
-"""Programs whose placeholder arguments are substituted. Other programs pass them through."""
+"""Programs in whose arguments placeholders are replaced by values. Other programs receive them unchanged."""
 
 
 def is_piped_to_commands(shell: Shell) -> bool:
@@ -62,10 +62,10 @@ def is_piped_to_commands(shell: Shell) -> bool:
 
 
 class RunbookInterpreter(OperatorShell):
-    """The interpreter for the file ``name``, whose content is ``text``.
+    """An interpreter for the runbook or script ``name``, whose content is ``text``.
 
-    ``texts`` holds the files that it calls. Placeholders refer to ``node``. ``page`` is true for a runbook that an
-    operator runs manually.
+    ``texts`` holds the content of the files that it calls. Placeholders such as ``<node>`` refer to the node ``node``.
+    ``page`` is true for a runbook that an operator follows manually, and false for a script.
     """
 
     def __init__(
@@ -81,10 +81,14 @@ class RunbookInterpreter(OperatorShell):
         self.printed, self.terminal = bytearray(), Input()
         self.streams = Streams(self._print, self._print, self.terminal)
         self.locations: list[tuple[str, bool]] = [("", False)]
-        """A stack of (location, is pod): the machines that the runbook names, then each shell that was opened."""
+        """The stack of places in which commands run, as (node or pod names, whether it is a pod) pairs.
+
+        The first entry holds the machines that the runbook's text names. Each ``ssh`` or ``kubectl exec`` that opens an
+        interactive shell adds an entry.
+        """
         self._kicked, self._is_unattended, self._faults = "", False, len(self.cluster.fired())
         self._abort_code = 0
-        """The exit code of the command at which the operator stopped, or 0."""
+        """The exit code of the failed command that made the simulated operator abandon the runbook, or 0."""
         self.shell.name, self.line = self.file, 1
         self.pace, self.lenient = float(READING_SECONDS), False
         """``pace`` is the operator's pause after each command, in simulated seconds.
@@ -92,9 +96,10 @@ class RunbookInterpreter(OperatorShell):
         If ``lenient`` is set, scripts may also have placeholders, and unsupported read-only commands are skipped.
         """
         self.ignored_exit_line = 0
-        """The line of an exit that the interpreter ignored in lenient mode, because nothing had been changed yet.
+        """The line of the first failing ``exit`` that was ignored in lenient mode, or 0.
 
-        Scripts exit early if they ask for confirmation or expect a broken cluster.
+        A script may exit before its first change because it asks for confirmation or expects a broken cluster. The
+        interpreter continues past that exit, so that the rest of the script can be checked.
         """
         self._inspected_databases = set[str]()
         """The databases whose status the operator has seen."""
@@ -106,7 +111,8 @@ class RunbookInterpreter(OperatorShell):
     def interpret(self, parts: Sequence[SourceCommand | Heading], arguments: Sequence[str] = ()) -> int:
         """Run ``parts`` and return the exit code.
 
-        A runbook fails only if the operator stopped, because a final check that finds nothing is not an error.
+        A runbook fails only if the simulated operator abandons it. The exit code of its last command is ignored,
+        because that is often a grep that is expected to match nothing.
         """
         fills = self.lenient and not self.page
         self.shell.parameters = [
@@ -140,7 +146,10 @@ class RunbookInterpreter(OperatorShell):
         return encode_placeholders(text) if self.page or self.lenient else text
 
     def missing(self, shell: Shell, name: str) -> str:
-        """Return the value of an unset variable. In a runbook, a variable for a cluster object is a placeholder."""
+        """Return the value to use for the unset variable ``name``.
+
+        In a runbook, an unset variable that stands for a node, pod or address is treated as a placeholder.
+        """
         if self.lenient and name in DEFAULT_VARIABLES:
             return DEFAULT_VARIABLES[name]
         return self.placeholder(name) if self.page or self.lenient else super().missing(shell, name)
@@ -193,7 +202,8 @@ class RunbookInterpreter(OperatorShell):
         words, is_typed = [call.name, *call.words], call.streams.read is self.terminal and not self._is_unattended
         opened = _OPENS_SHELL.fullmatch(" ".join(normalize_command(words)))
         if self.locations[-1][1] and (call.name in self.clients or self.cluster.spec.directory in " ".join(words)):
-            self.locations.pop()  # This command cannot run in a container, so the author must have left it.
+            # This command cannot run in a container, so assume that the operator has left the pod's shell.
+            self.locations.pop()
         if is_typed and opened:
             self.locations.append((opened[1] or f"{PLACEHOLDER_OPEN}POD{PLACEHOLDER_CLOSE}", True))
         elif is_typed and call.name == "ssh" and not parse_ssh_arguments(call.words)[1]:
@@ -213,7 +223,7 @@ class RunbookInterpreter(OperatorShell):
         words = [call.name, *call.words]
         words = strip_wrappers(words) if program is None else words
         if self.page and words[:1] == ["kubectl"] and {"get", "logs"} & {*words} and "--" not in words:
-            # The operator would interrupt these after reading the output.
+            # Drop the watch and follow options, because an operator would press Ctrl-C after reading the output.
             words = [word for word in words if word not in ("-w", "--watch", "-f", "--follow")]
         if words != [call.name, *call.words]:
             return await call.shell.call(words or [":"], call.streams, functions=False)
@@ -255,8 +265,9 @@ class RunbookInterpreter(OperatorShell):
     async def react_to_result(self, call: ProgramCall, program: ShellProgram | None, code: int) -> None:
         """Model the operator's reaction to a command. After a kick, poll the status until the server is gone.
 
-        After a fault, stop if the kicked server remains, or if both statuses before the first kick show another member
-        as unresponsive. Also stop at a failing command, unless the runbook handles the failure.
+        If a fault was injected, the operator abandons the runbook in three cases. The kicked server is still listed.
+        Or, before the first kick, the operator has read the nb and sb statuses and another member stays unresponsive.
+        Or a command fails and the runbook does not handle the failure.
         """
         text = " ".join(call.words) * (call.name == "kubectl")
         if re.search(r"\bkick ", text):
@@ -302,7 +313,10 @@ class RunbookInterpreter(OperatorShell):
         return next((pod.name for pod in self.cluster.kube.pods_of(CENTRAL) if pod.node == node), "none")
 
     def placeholder_value(self, name: str, before: str = "") -> str:
-        """Return the value of the placeholder ``name``, given the command text ``before`` it."""
+        """Return the value of the placeholder ``name``.
+
+        ``before`` is the command text that precedes the placeholder.
+        """
         spec, view = self.cluster.spec, self.cluster.view()
         spares = spec.node_names()[spec.members :]
         node = (

@@ -64,10 +64,10 @@ __all__ = [
 UNKNOWN_PURPOSE_REASON = "ovnswap cannot determine which kind of procedure this is"
 """The reason for rejecting a file without a kick, label or restart. Only a run can show what it does."""
 MAX_NON_MEMBER_NODES = 20
-"""The maximum number of non-member nodes in the interpreter's lab."""
+"""The maximum number of non-member nodes that are copied to the simulated cluster on which a file is interpreted."""
 _DEFAULT_SPEC = ClusterSpec(spares=1)
 _UNFILLED_PLACEHOLDER = re.compile(r"<(?!POD@)[^<>]*>")
-"""A placeholder from the file itself, rather than one that the tracer inserted for a pod."""
+"""A placeholder that the file's author wrote. It excludes ``<POD@node>``, which the tracer inserts for pod names."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +81,11 @@ class RunbookStep:
 
 @dataclass(frozen=True, slots=True)
 class Runbook:
-    """One procedure from the file ``name``. It performs the operation ``verb``, such as ``remove``, on ``node``."""
+    """One procedure from the file ``name``, converted to steps.
+
+    ``verb`` is its operation, such as ``remove``, and ``node`` is the node that it acts on. ``way`` is the method by
+    which the file was run: the built-in interpreter or the sandbox.
+    """
 
     name: str
     verb: str
@@ -126,8 +130,8 @@ class Runbook:
     def simulated_plan(self) -> Plan:
         """Return a plan of the steps before the line :attr:`first_unsimulated_line`.
 
-        A kick directly before that line is omitted, because what follows it is unknown. Raise :class:`BadInput` if any
-        line is not understood.
+        A kick directly before that line is omitted, because the steps that complete the removal cannot be simulated.
+        Raise :class:`BadInput` if any line is not understood.
         """
         unknown = [entry for entry in self.unclear if not entry.fails]
         if unknown:
@@ -149,12 +153,12 @@ class Runbook:
 def read_runbook(
     data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool = False, verb: str = ""
 ) -> tuple[Runbook, ...]:
-    """Parse the procedures of a file and bind them to the cluster in ``view``.
+    """Parse the procedures of a file, and map their nodes, addresses and server IDs to the cluster in ``view``.
 
     Raise :class:`BadInput` if the file is not a runbook or its target node cannot be determined.
 
     Args:
-        node: The target node in this cluster.
+        node: The node of this cluster that the procedures act on, or "" to take it from the file.
         lab: Whether the cluster is a lab. The file's names and IDs then map to the nodes with the same roles.
         verb: The ``--verb`` option, which decides whether a removal and an addition form one replacement.
     """
@@ -209,10 +213,11 @@ def read_runbook(
             and cluster_nodes >= example.nodes.items()
             and target_name in ("", target_node.name)
         )
-        # If the sizes differ, the file's cluster is only an example.
+        # If the lab's member count differs from the file's, treat the file's addresses as an example.
         matches_cluster &= not (lab and file_addresses) or len(view.labelled()) == inferred.spec.members
         traced_section = section
-        if uses_responses:  # The commands depend on the cluster's responses.
+        # The commands depend on the cluster's responses, so interpret the file again on the chosen cluster.
+        if uses_responses:
             spec, at = (
                 (spec_from_view(view, f"{text} {target_node.name}"), target_node.name)
                 if matches_cluster or inferred is None
@@ -226,7 +231,7 @@ def read_runbook(
             example = ExampleCluster.from_runbook(traced_section.calls, _plain_text(text, name), name)
             example = example if matches_cluster else example.with_defaults(spec)
         kicked = find_target(traced_section, example.ids)[1]
-        # The script looked up this address at run time.
+        # If the kicked address is not in the file, the script looked it up at run time, so it is the target's.
         kicked = target_node.address if uses_responses and matches_cluster and kicked and kicked not in text else kicked
         runbook = _bind_procedure(
             name,
@@ -246,7 +251,10 @@ def read_runbook(
 
 
 def _check_read_only(error: BadInput, name: str, text: str) -> BadInput:
-    """Return ``error``, unless it calls a program read-only although the program has commands that change a cluster."""
+    """Return ``error``, or a more accurate error if ``error`` wrongly says that the file changes nothing.
+
+    This is the case if the file's text has commands that change a cluster, but the interpreter did not reach them.
+    """
     if isinstance(error, source_file.NotARunbook) and (commands := find_changing_commands(Path(name), text)):
         return UnreachedChanges(
             tag(f"{name} has commands that change the cluster but did not run", ReadFailure.UNREACHED_CHANGES),
@@ -375,7 +383,8 @@ def _survey(text: str, name: str, verb: str) -> tuple[list[ParsedLine], list[Inf
         lab_values += [
             f"^{count}$" for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)
         ]
-        # These values came from the lab, not from the file.
+        # Match the names, addresses and counts that do not occur in the file. The script can only have read them from
+        # the lab, so they must not affect the inferred cluster.
         lab = re.compile(rf"(?<![\w.-])(?:{'|'.join(lab_values) or '$^'})(?![\w.-])")
         parsed = [
             replace(entry, parts={key: "<node>" if lab.search(part) else part for key, part in entry.parts.items()})
@@ -408,7 +417,10 @@ def _with_explicit_nodes(spec: ClusterSpec) -> ClusterSpec:
 
 
 def _plain_text(text: str, name: str) -> str:
-    """Return a file's text without HTML tags, which would separate the columns of listings."""
+    """Return a file's text without markup, so that pasted kubectl listings can be parsed.
+
+    An HTML tag between two columns would keep a row from matching. A shell script is returned unchanged.
+    """
     return text if source_file.is_shell(text, name) else "\n".join(line for _, line in markup.strip_markup(text))
 
 
@@ -489,8 +501,8 @@ def _bind_procedure(
 ) -> Runbook:
     """Convert one procedure to steps that use the node names, addresses and server IDs of the cluster in ``view``.
 
-    ``file_example`` is the file's example cluster, and ``kicked`` is the departing address in it. ``inferred`` is the
-    inferred cluster, and is set only if ``view`` is a lab.
+    ``file_example`` is the cluster that the file's listings show, and ``kicked`` is the departing member's address in
+    that cluster. ``inferred`` is the cluster that the procedure is written for. It is None unless ``view`` is a lab.
     """
     example = (
         file_example.with_defaults(inferred.spec) if inferred is not None and inferred.spec.nodes else file_example
@@ -508,8 +520,8 @@ def _bind_procedure(
         if call.address_list and call["variable"] != "OVN_DB_IPS"
     ]
     if not address and section.verb == PlanVerb.ADD and lists:
-        # Prefer the node's address in this cluster, then the awaited address, then the last of NODE_IPS, where a new
-        # node belongs.
+        # Find the new node's address in the final NODE_IPS. Prefer the address that the named node has in this cluster,
+        # then an address that the script waits for. Otherwise, use the last one, because new nodes are appended.
         awaited = [call["id"] for call in section.calls if call.verb == "joined"]
         last = [] if all(map(view.node_at, lists[-1])) else lists[-1][-1:]
         address = next(
@@ -553,13 +565,17 @@ def _bind_procedure(
 def _resolve_target_node(
     name: str, section: ProcedureSection, target_name: str, view: ClusterView, *, lab: bool
 ) -> Node:
-    """Return the node named ``target_name``. In a ``lab``, substitute a node with the right role if necessary."""
+    """Return the node that the procedure acts on, which the file calls ``target_name``.
+
+    If ``lab`` is true and that node is missing or unsuitable, choose another: a non-member for an addition, or else a
+    member. Raise :class:`BadInput` if no node is found.
+    """
     target_node, candidates = (
         view.node(target_name),
         [n for n in view.nodes if (n in view.labelled()) is not (section.verb == PlanVerb.ADD)],
     )
     if not target_name and view.node_ips and any(call["why"] == PLUGIN_RESTORE for call in section.calls):
-        target_node = view.node_at(view.node_ips[0])  # The plugin always restores from this node.
+        target_node = view.node_at(view.node_ips[0])  # kubectl ko nb restore always uses the first node of NODE_IPS.
     if lab and candidates and target_node not in candidates:
         return candidates[0 if section.verb in (PlanVerb.ADD, PlanVerb.RECOVER) else -1]
     if target_node is None:

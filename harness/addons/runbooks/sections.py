@@ -40,9 +40,9 @@ _REPLACEMENT_WORD_PATTERN = re.compile(r"replac|swap|更换|替换|迁移", re.I
 def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: str = "") -> list[ProcedureSection]:
     """Return the file's procedures in order, or [] if no command identifies one.
 
-    ``label`` is the key of ovn-central's node label. A removal and an addition of another node form one replacement.
-    They stay separate if each sets its own NODE_IPS and the file has headings, none of which mentions a replacement.
-    ``requested_verb`` (the ``--verb`` option) overrides this.
+    ``label`` is the key of ovn-central's node label. By default, the removal of one node and the addition of another
+    are merged into one replacement. They stay separate if each sets NODE_IPS, and the file has headings but no heading
+    mentions a replacement. ``requested_verb`` (the ``--verb`` option) overrides this choice.
     """
     marks = [
         (at, "recover" if part["why"] in REBUILD_REASONS else _OPERATIONS_BY_VERB[part.verb])
@@ -50,7 +50,8 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: st
         if isinstance(part, RunbookCommand)
         and (part["why"] in REBUILD_REASONS or (part.verb in _OPERATIONS_BY_VERB and part["key"] in ("", label)))
     ]
-    for at, part in enumerate(() if marks else parts):  # Servers restart and keep their files.
+    # If nothing is kicked, labeled or restored, a restart counts as a repair.
+    for at, part in enumerate(() if marks else parts):
         if isinstance(part, RunbookCommand) and (
             part.verb == "pod" or (part.verb, part["name"] or part["app"]) in _RESTART_COMMANDS
         ):
@@ -60,8 +61,8 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: st
     starts = [0]
     for (before, verb), (at, other) in pairwise(marks):
         if verb != other:
-            # The next procedure starts at the last chapter heading, or else the last heading, or else its first
-            # command.
+            # The next procedure starts at a heading between the two commands, or else at its own command. Prefer the
+            # last heading that is directly followed by a subheading, and then the last heading.
             heads = [index for index in range(before + 1, at) if isinstance(parts[index], Heading)]
             starts.append([at, *heads, *(index for index in heads if isinstance(parts[index + 1], Heading))][-1])
     procedures = []

@@ -91,7 +91,7 @@ class _StepConverter:
         self._kicked: dict[Database, str] = {}
         self._prose = ""
         self._healthy: set[Database] = set()
-        """The databases for which every member was checked."""
+        """The databases in whose status the runbook has checked that every member is healthy."""
         self._kicks = any(call.verb in ("kick", "leave") for call in section.calls)
 
     def convert(self, call: RunbookCommand) -> Step:
@@ -135,7 +135,7 @@ class _StepConverter:
         self._prose = call.prose or self._prose
         below = next((later.prose for later in self._section.calls if later.line > call.line), "")
         servers = SERVER_LINE_PATTERN.finditer(" ".join([*call.output, below])) if self._kicks else ()
-        # The output shows more than just the departing member.
+        # If the example output lists several servers, assume that the operator checks all of them.
         shows_several_servers = len({match[1] for match in servers if int(match[3]) == database.raft_port}) > 1
         if verb == "healthy" or (
             call.seen and not self._kicked and (shows_several_servers or _CHECK_ALL_MEMBERS.search(self._prose))
@@ -209,7 +209,11 @@ class _StepConverter:
         return made.ResumeRollout(name)
 
     def _map_replica_count(self, text: str) -> int:
-        """Map a replica count. If it is the length of a NODE_IPS list in the runbook, use the mapped length."""
+        """Translate the runbook's replica count ``text`` to the target cluster.
+
+        If the count equals the length of a NODE_IPS list in the runbook, return the length of that list after it is
+        mapped to the target cluster. Otherwise, keep the count.
+        """
         lists = [call["value"] for call in self._section.calls if call.verb == "env" and call["name"] == CENTRAL]
         joins = self._section.verb == PlanVerb.ADD
         mapped_count = len(self._binding.map_address_list(lists[0], joins)) if lists else None
@@ -230,7 +234,8 @@ class _StepConverter:
 def find_target(section: ProcedureSection, ids: dict[tuple[Database, str], str]) -> tuple[str, str]:
     """Return the target node's name and address as written in the file. Each is "" if the file does not give it."""
     labelled = [call["node"] for call in section.calls if call.verb in ("label", "unlabel")]
-    if section.verb == PlanVerb.RECOVER:  # The target is the node that receives the copy.
+    # The target of a recovery is the node on which the database file is installed.
+    if section.verb == PlanVerb.RECOVER:
         labelled = [call["node"] for call in section.calls if call["why"] == UNVERIFIED_FILE]
     names = labelled or [call["node"] for call in section.calls if call.verb in ("drain", "forget", "rmfile", "rm")]
     name = next((name for name in names if name not in ("", section.newcomer) and not is_placeholder(name)), "")

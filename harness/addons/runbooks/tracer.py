@@ -1,8 +1,8 @@
 """Interpret a runbook and record its commands, from which lint derives the steps.
 
-Tracing continues after a failure, and breaks out of loops that would wait forever. A dry run changes nothing and takes
-no simulated time. It shows which cluster a file refers to, and whether a script checks its results. A script does not
-check them if it continues after an ineffective kick or while a member is down.
+Tracing continues after a failure, and breaks out of loops that would wait forever. In a dry run, the commands change
+nothing and take no simulated time. A dry run shows which cluster a file refers to. It also shows whether a script
+checks its results: one that does would not continue after a kick that had no effect, or while a member is down.
 """
 
 from __future__ import annotations
@@ -48,8 +48,10 @@ from harness.util.tagged_text import tag
 MAX_COMMANDS = 1000
 """The maximum number of commands to record. A long runbook has about 50."""
 MAX_LOOP_REPEATS, MAX_LOOP_SECONDS, MAX_TRACE_SECONDS = 3, 300.0, 7200.0
-"""A loop is abandoned after ``MAX_LOOP_REPEATS`` identical commands and ``MAX_LOOP_SECONDS`` simulated seconds. A trace
-ends after ``MAX_TRACE_SECONDS`` simulated seconds.
+"""The limits of a trace.
+
+A loop is abandoned once it has repeated a command more than ``MAX_LOOP_REPEATS`` times and for more than
+``MAX_LOOP_SECONDS`` simulated seconds. The whole trace ends after ``MAX_TRACE_SECONDS`` simulated seconds.
 """
 DETECTION_SECONDS = 60.0
 """The time for Kubernetes and Raft to detect that a member is down, in simulated seconds."""
@@ -81,7 +83,14 @@ class _TooManyCommands(Endless):
 
 
 class TraceInput(NamedTuple):
-    """The input of a trace: the file ``name``, its ``parts``, and the files that it calls (``beside``)."""
+    """The file to trace.
+
+    Attributes:
+        whole: The file's full text.
+        parts: Its commands and headings.
+        beside: The text of the files that it calls, by name.
+        page: Whether it is a runbook that an operator follows manually, rather than a script.
+    """
 
     name: str
     whole: str
@@ -95,8 +104,12 @@ class TracedCommand:
     """A recorded command, heading or unrecognized line.
 
     Attributes:
+        found: The parsed command, heading or line.
         key: Identifies the command across different traces.
+        at: The simulated time at which the command first ran.
         tested: Whether the script branches on the command's exit code.
+        looped: Whether the command ran inside a loop.
+        times: The number of times that the loop ran the command.
         held: Whether the script exited at this command or kept repeating it.
     """
 
@@ -110,9 +123,10 @@ class TracedCommand:
 
 
 class CommandTracer(RunbookInterpreter):
-    """An interpreter that records commands in ``records``, in order.
+    """An interpreter that appends each command to ``records``.
 
-    ``uses_responses`` is true if the script used a response, so it may run different commands on another cluster.
+    ``uses_responses`` is true if the script used the output or exit code of a command. Such a script may run different
+    commands on another cluster.
     """
 
     def __init__(self, changes: ChangeLog, text: TraceInput, node: str, *, dry: bool) -> None:
@@ -121,13 +135,18 @@ class CommandTracer(RunbookInterpreter):
         self.clock.until, self.clock.max_wait = self.cluster.now() + MAX_TRACE_SECONDS, MAX_LOOP_SECONDS
         self._part, self._muted, self._kicks, self._changed = SourceCommand(1, ""), False, 0, False
         self._since: dict[tuple[object, ...], TracedCommand] = {}
-        """The commands recorded since the last new change."""
+        """The commands recorded since the last change to the cluster.
+
+        They are used to detect a loop that repeats them.
+        """
         self._last: TracedCommand | None = None
         self._ids: dict[str, str] = {}
         self._picked = ""
-        """The node name or address that a filter most recently selected from a response."""
+        """The node name or address that the script most recently searched for, with grep, awk, sed or a kubectl query.
+        """
         spec = self.cluster.spec
-        for name in spec.node_names():  # Any node may have old files, and any release may have saved headers.
+        # Create the database and header files on every node, so that commands that move or remove them succeed.
+        for name in spec.node_names():
             for file in DATABASE_FILE_NAMES:
                 FileTree.write(self.containers.nodes.files(name), f"{spec.directory}/{file}", b"")
 
@@ -138,7 +157,7 @@ class CommandTracer(RunbookInterpreter):
         return DEFAULT_VARIABLES.get(name) or self.placeholder(name)
 
     async def react_to_result(self, call: console.ProgramCall, program: ShellProgram | None, code: int) -> None:
-        """Do nothing, because the runbook's steps already represent the operator's checks."""
+        """Do nothing. The operator's checks are added later, when the recorded commands are converted to steps."""
 
     async def run_part(self, part: SourceCommand | Heading) -> None:
         if isinstance(part, Heading):
@@ -211,9 +230,10 @@ class CommandTracer(RunbookInterpreter):
             self.records.append(TracedCommand(UnrecognizedLine(line, text.partition("\n")[0], expected)))
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
-        """Open a shell, substituting the target node or its pod for one that the lab does not have.
+        """Open a shell in the pod or node ``name``. If the lab has no such pod or node, use the target node or its pod.
 
-        Such a name belongs to another cluster, or is a mistake that the steps will reveal.
+        An unknown name belongs to another cluster, or is a mistake that is reported when commands are converted to
+        steps.
         """
         if namespace != NODE_SHELL_NAMESPACE:
             is_pod = name.removeprefix("pod/") in self.cluster.kube.pods or name.startswith(("deploy", CENTRAL))
@@ -235,14 +255,14 @@ class CommandTracer(RunbookInterpreter):
                 self._last.found = replace(last, parts={**last.parts, "id": addresses[0]})
         if call.name == "cd" and call.words:
             shell.files.make_folder(self._substitute_placeholders(["cd", call.words[-1]])[1])
-        # Simulate the operator, who confirms or enters a name.
+        # Answer a `read` prompt as an operator would: with a placeholder for a name, or else with a confirmation.
         if call.name == "read" and call.streams.read is self.terminal:
             asks_for_name = re.search(r"(?i)node|host|pod|addr|(?:\b|_)i[pd]$", "".join(call.words[-1:]))
             confirmation = "yes" if re.search(r"= ['\"]?yes", self.text) else "y"
             self.terminal.left = encode_placeholders(
                 f"<{call.words[-1]}>\n" if asks_for_name else f"{confirmation}\n"
             ).encode()
-        # Pass the check that exported plans use to verify the machine.
+        # Exported runbooks verify the machine's address with `ip addr show to`. Print a line so that this check passes.
         if [call.name, *call.words[:3]] == ["ip", "addr", "show", "to"]:
             return await shell.call(["echo", "eth0"], call.streams)
         is_file = program is None and "/" in call.name and shell.files.is_file(call.name)
@@ -278,7 +298,10 @@ class CommandTracer(RunbookInterpreter):
             self._muted = False
 
     def _normalize_call(self, call: console.ProgramCall) -> list[list[str]]:
-        """Normalize a command to its form at the operator's prompt, with one command per machine and removed path."""
+        """Rewrite a command as the operator would run it from the workstation, for example with ``ssh NODE`` in front.
+
+        Return one command for each machine and each affected path. Commands that cannot affect the cluster are dropped.
+        """
         if call.name == "install":  # It copies files like cp, unless -d makes it create directories.
             options, operands = split_options(call.words, valued="gmot")
             operands += [options["t"]] if "t" in options else []
@@ -348,7 +371,8 @@ class CommandTracer(RunbookInterpreter):
         words = [re.sub(r"[\w-]+$", lambda name: names.get(name[0], name[0]), word) for word in words if word]
         missing_argument = re.search(r"( kick(?: OVN_\w+)?| delete pod)$", text.strip())
         if missing_argument and self.clock.frozen and self._picked:
-            # The lookup was empty because the lab does not have that node.
+            # The argument is missing because the script searched for a node that this lab does not have. Use the name
+            # or address that it searched for.
             words.append(f"<POD@{self._picked}>" if "pod" in missing_argument[1] else self._picked)
         return split_by_target(words)
 
@@ -390,7 +414,10 @@ class CommandTracer(RunbookInterpreter):
 def _trace_branches(
     text: TraceInput, spec: ClusterSpec, node: str, *, dry: bool, down: str = ""
 ) -> tuple[list[TracedCommand], bool]:
-    """Trace the file, including each branch of ``case "$1"``. Return the records and whether it uses responses."""
+    """Trace the file once for each branch of its ``case "$1"``, or once if it has none.
+
+    Return the recorded commands, and whether they depend on the cluster's responses. ``down`` is a node to stop first.
+    """
     with closing(executors.create("sim", spec)) as cluster:
         assert isinstance(cluster, SimulatedExecutor), "scripts are traced only on the sim backend"
         prepare(cluster, 30.0)
@@ -411,7 +438,10 @@ def _trace_branches(
 
 
 def find_script_branches(text: str) -> list[tuple[int, list[str]]]:
-    """Return (line, arguments) for each branch of a script, with node placeholders. Without branches, line is 0."""
+    """Return the line number and the script arguments that select each branch of the script's ``case "$1"``.
+
+    The other arguments are placeholders such as ``<node>``. A script without branches has one entry, with line 0.
+    """
     functions = r"^(?:function +)?(?!main\b)[\w-]+ *\(\) *\{(?:[^\n]*\}[ \t]*$|.*?^\})"
     # In functions, single quotes and comments, $1 is not the script's argument.
     outside = re.sub(rf"(?ms){functions}|'[^'\n]*'|\\\$|^ *#[^\n]*", "", text)
@@ -429,10 +459,11 @@ def find_script_branches(text: str) -> list[tuple[int, list[str]]]:
 def trace_commands(
     text: TraceInput, spec: ClusterSpec, node: str, *, dry: bool, down: bool = True
 ) -> tuple[list[ParsedLine], bool]:
-    """Return the commands that the file runs for ``node`` on ``spec``, and whether they depend on responses.
+    """Return the commands that the file runs, and whether they depend on the cluster's responses.
 
-    Each status command is classified by how the script uses it. ``gone`` and ``joined`` mean that the script waits for
-    a server to leave or join. ``healthy`` means that it stops unless all members are healthy, and ``answers`` that it
+    The file runs on a simulation of the cluster ``spec``, with ``node`` as its target. The verb of each status command
+    is replaced according to how the script uses the result. ``gone`` and ``joined`` mean that the script waits for a
+    server to leave or join. ``healthy`` means that it stops unless all members are healthy. ``answers`` means that it
     stops unless one member responds.
     """
     records, uses_responses = _trace_branches(text, spec, node, dry=True)

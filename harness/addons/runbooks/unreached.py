@@ -95,7 +95,11 @@ class ChangingCommand:
         return bool(self.effects - {Effect.OTHER_CHANGE})
 
     def has_run(self, lines: Collection[tuple[str, int]], effects: Collection[Effect]) -> bool:
-        """Return whether a run reached this command, given the run's (file, line) pairs and its effects."""
+        """Return whether a run reached this command.
+
+        For a shell script, the command must be among the executed (file, line) pairs in ``lines``. Other programs do
+        not report their lines, so all of the command's effects must be among the run's ``effects``.
+        """
         if self.is_shell:
             return any((self.file, line) in lines for line in self.lines)
         return self.is_selected and all(effect in effects for effect in self.effects)
@@ -123,10 +127,10 @@ def find_effects(command: str) -> frozenset[Effect]:
 
 
 def find_changing_commands(path: Path, content: str, arguments: Sequence[str] = ()) -> list[ChangingCommand]:
-    """Return the changing commands of the program ``path`` and of the shell scripts that it calls.
+    """Return the commands that change the cluster, in the program ``path`` and in the shell scripts that it calls.
 
     Return [] for a document. If ``arguments`` select a make target or a subcommand, the user has chosen what to check,
-    so the alternatives are left out.
+    so the other targets or subcommands are left out.
     """
     program = "".join(interpreter_command(path, content)[:1])
     content = extract_embedded_script(content, path.name) or content
@@ -210,7 +214,10 @@ def _scan_other_program(content: str) -> Iterator[ChangingCommand]:
 
 
 def _scan_playbook(content: str) -> Iterator[ChangingCommand]:
-    """Search the tasks of a playbook that may be skipped. A task is one command, because YAML can fold its lines."""
+    """Yield the changing commands of the playbook tasks that may be skipped, such as tasks with ``when``.
+
+    Each task is searched as one command, because YAML can fold a command over several lines.
+    """
     has_blocks, first = re.search(r"(?m)^[ -]*(?:block|handlers):", content) is not None, 1
     for task in re.split(r"(?m)^(?= *- [\w.]+:)", content):
         lines = range(first, first + max(1, task.count("\n")))
@@ -221,7 +228,10 @@ def _scan_playbook(content: str) -> Iterator[ChangingCommand]:
 
 
 def _read_makefile(name: str, content: str, unread: dict[str, str]) -> Iterator[tuple[str, range, str]]:
-    """Yield the file, line numbers and text of each logical line. Included files are taken out of ``unread``."""
+    """Yield the file, line numbers and text of each logical line of a Makefile, following its includes.
+
+    ``unread`` holds the text of the files that can be included. Each is removed from it when it is read.
+    """
     for lines, text in _join_continued_lines(content, "\\"):
         yield name, lines, text
         for pattern in text.split()[1:] if re.match(r" *[-s]?include ", text) else ():

@@ -16,8 +16,9 @@ _KICK_COMMAND_PATTERN = re.compile(r"cluster/kick\W+(OVN_\w+)\W+([^\s'\"]+)")
 
 
 class StepObserver:
-    """Compares the cluster before and after each change. ``observed_steps`` holds the resulting (change number, step)
-    pairs.
+    """Derives steps by comparing the cluster before and after each request that changes it.
+
+    ``observed_steps`` holds (change number, step) pairs. The changes of a run are numbered from 1.
     """
 
     def __init__(self, cluster: SimulatedExecutor) -> None:

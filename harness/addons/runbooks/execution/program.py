@@ -46,10 +46,11 @@ _NODE_ARGUMENT_PATTERN = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class PreparedProgram:
-    """A file that is ready to run with ``command``.
+    """A script or runbook that is ready to run with the command line ``command``.
 
-    ``file_contents`` maps the paths of called files, relative to ``root``, to their content. The key "" holds the
-    program's own executable text. ``visible_paths`` lists the files and directories that are visible to the program.
+    ``file_contents`` holds the text of the other files that the program refers to, by their path relative to ``root``.
+    Its key "" holds the text of the program itself. ``visible_paths`` maps the relative path of each file or directory
+    that the program may read to its real path.
     """
 
     path: Path
@@ -72,8 +73,9 @@ class PreparedProgram:
     ) -> PreparedProgram:
         """Prepare the file ``path`` for execution. Raise :class:`BadInput` for a runbook without commands.
 
-        ``data`` replaces the file's content if given. ``node`` is the target node. If it is set, a playbook's tasks are
-        interpreted like the commands of a runbook.
+        If ``data`` is given, it is used instead of the file's content. ``node`` is the node that the procedure removes,
+        adds or repairs. If it is given, an Ansible playbook is not run with Ansible. Its tasks are converted to shell
+        commands instead, like the commands of a runbook.
         """
         content, members = data.decode(errors="replace") or read_script(path), spec.node_names()[: spec.members]
         command, here, numbers, rebuilds = interpreter_command(path, content), node or members[0], list[int](), False
@@ -124,10 +126,11 @@ class PreparedProgram:
         ), parts
 
     def mount_options(self, folder: Path) -> list[str]:
-        """Return the bubblewrap options that mount the program at /script.
+        """Return the bubblewrap options that mount the program and the files that it uses at /script.
 
-        Copies are written to ``folder``. In them, the paths of kubectl and of called files such as /opt/ovn/restart.sh
-        are rewritten for the sandbox.
+        A script may call kubectl or another script by an absolute path, such as /opt/ovn/restart.sh, that does not
+        exist in the sandbox. Such a script is copied to ``folder`` with these paths corrected, and the copy is mounted
+        instead of the original.
         """
         options = [
             word
@@ -143,9 +146,7 @@ class PreparedProgram:
         return [*options, "--chdir", "/script"]
 
     def find_file_name(self, file: str) -> str | None:
-        """Return the key in ``file_contents`` for a path that the running program reported, or None if there is no such
-        key.
-        """
+        """Return the key in ``file_contents`` for the path ``file`` from a call stack, or None if it is unknown."""
         if not file or file == self.command[1]:
             return ""
         return next((name for name in self.file_contents if name and f"/{file}".endswith(f"/{name}")), None)
@@ -186,8 +187,10 @@ class PreparedProgram:
         return replace(request, lines=(-best[3],) if best[1] else (), files=(best[4],))
 
     def to_display_location(self, request: RecordedRequest) -> RecordedRequest:
-        """Convert a result of :meth:`locate_request` for display, using the runbook's line number and the file's real
-        path.
+        """Return ``request``, a result of :meth:`locate_request`, with the location that the user knows.
+
+        A line of the script generated from a runbook becomes the runbook's own line. The name of a called file becomes
+        its path outside the sandbox.
         """
         lines = (
             tuple(self.source_line_numbers[at - 1] for at in request.lines)
@@ -200,8 +203,8 @@ class PreparedProgram:
 def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:
     """Convert a runbook's commands to one script, and return it with the source line number of each script line.
 
-    Database file paths refer to the nodes named in the text above a command, or else to ``node``. Raise
-    :class:`BadInput` if the runbook has no commands.
+    A command that uses database files acts on the nodes that the text above it names. If the text names none, the
+    command acts on ``node``. Raise :class:`BadInput` if the runbook has no commands.
     """
     commands = [
         command
@@ -224,7 +227,8 @@ def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]
             (command.line, f"export OVNSWAP_LAB_HERE={shlex.quote(command.host or where)}; sleep {READING_SECONDS}")
         )
         script_lines += [(command.line + at * (not on_node), line) for at, line in enumerate(text.split("\n"))]
-    script_lines.append((0, "builtin exit 0"))  # A final check that finds nothing must not fail the runbook.
+    # Ignore the exit code of the last command, which is often a grep that is expected to match nothing.
+    script_lines.append((0, "builtin exit 0"))
     return "\n".join(line for _, line in script_lines) + "\n", [number for number, _ in script_lines]
 
 
@@ -233,8 +237,9 @@ def infer_program_cluster(
 ) -> ClusterSpec:
     """Infer the cluster that the file ``path`` is written for, including names, addresses and server IDs.
 
-    Return ``spec`` if it already has nodes or the file names none. Names can also come from ``arguments`` and from the
-    commands of earlier runs (``commands``). ``verb`` selects one procedure of a runbook.
+    Return ``spec`` unchanged if it already lists nodes, or if the file names no nodes. Node names can also come from
+    the script's ``arguments``, and from the ``commands`` that it executed in earlier runs. If a runbook has several
+    procedures, ``verb`` selects one by its operation, such as ``remove``.
     """
     if spec.nodes:
         return spec
@@ -288,11 +293,10 @@ def infer_program_cluster(
 
 
 def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
-    """Return whether the program ``path`` may take node names from variables, so that the cluster ``original_spec`` is
-    a guess.
+    """Return whether the program ``path`` may use node names that cannot be found in its text.
 
-    This is the case if it passes a variable where a node is expected, and does not name every node of
-    ``original_spec``.
+    This is the case if the program passes a variable where a node name is expected, and its text does not name every
+    node of the cluster ``original_spec``. That cluster is then only a guess.
     """
     content = read_script(path)
     if not interpreter_command(path, content) and runbook.infer_clusters(content.encode(), path.name):
@@ -301,13 +305,17 @@ def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
     uses = re.search(
         r"\b(?:label\W+nodes?|ssh|drain|cordon|delegate_to: *(?!localhost)|nodeName=|\w+_node\()\W*[${(A-Z]", text
     )
-    if interpreter_command(path, content)[:1] == ["python3"]:  # Any argument can be a variable, in any spelling.
+    # In Python, any argument may be a variable, so every command that takes a node counts.
+    if interpreter_command(path, content)[:1] == ["python3"]:
         uses = uses or re.search(r"""["' ](?:label\W+nodes?|ssh|drain|cordon)["' ]|\w+_node\(""", text)
     return uses is not None and any(is_ip(name) or name not in text for name in original_spec.node_names())
 
 
 def find_named_nodes(commands: Sequence[str]) -> dict[str, str]:
-    """Map the nodes in commands and requests to "-" if a role label is removed, "=" if one is added, or else ""."""
+    """Return the node names that occur in ``commands``, each with a sign for the change of its role label.
+
+    The sign is "-" if a command removes the label, "=" if a command adds it, and "" otherwise.
+    """
     nodes: dict[str, str] = {}
     for match in (match for text in commands for match in _NODE_ARGUMENT_PATTERN.finditer(text) if not is_ip(match[1])):
         nodes[match[1]] = nodes.get(match[1]) or ((match[2] or "")[:1] if "role" in match[0] else "")
@@ -315,10 +323,10 @@ def find_named_nodes(commands: Sequence[str]) -> dict[str, str]:
 
 
 def _build_outline_script(text: str, commands: Sequence[str]) -> str:
-    """Generate a shell script from which the cluster of the program ``text`` can be inferred.
+    """Summarize the program ``text``, which may be in any language, as a shell script for cluster inference.
 
-    It contains the nodes with their roles and the last replica count. The original text is appended as a here-document
-    to provide the addresses.
+    The script has a kubectl command for each node that the program labels, unlabels or otherwise names, and one for its
+    last replica count. ``text`` is appended as a here-document, so that its addresses are found too.
     """
     joined = re.sub(r"""(["']),\s*\1""", " ", text)  # Join commands that are written as argument lists.
     nodes = find_named_nodes([*commands, *re.findall(r"""\bkubectl [^"'\n]*""", joined)])

@@ -14,7 +14,10 @@ _EXEC_ON_DATABASE = re.compile(r"exec in (ovs-ovn-\S+): .*/etc/ovn/ovn[ns]b_db\.
 
 
 class RecoveryMistake(NamedTuple):
-    """A mistake, and the number of the change that made it."""
+    """A mistake in a recovery script.
+
+    ``change`` is the 1-based position of the faulty change among the run's changes.
+    """
 
     change: int
     description: str
@@ -26,13 +29,13 @@ class RecoveryObserver:
     def __init__(self, cluster: SimulatedExecutor) -> None:
         self._cluster = cluster
         self._installed: dict[tuple[str, Database], int] = {}
-        """The change that installed a standalone file, for each node and database."""
+        """The number of the change that first installed a standalone database file, by node and database."""
         self._misplaced: dict[Database, RecoveryMistake] = {}
         self._unmounted: RecoveryMistake | None = None
         self.sb_discarded_at: float | None = None
-        """The time at which the script had installed an nb file and removed every sb file.
+        """The time of the last change after which a standalone nb file was installed and no node had an sb file.
 
-        This is a valid recovery, because ovn-northd and the chassis fill an empty sb again.
+        Discarding sb is a valid recovery, because ovn-northd and the chassis fill an empty sb again.
         """
 
     @property
@@ -42,7 +45,7 @@ class RecoveryObserver:
 
     @property
     def mistake(self) -> RecoveryMistake | None:
-        """The first mistake. It explains the run only if the cluster was harmed."""
+        """The script's first mistake, or None. It is reported as the cause only if the run harmed the cluster."""
         return min(filter(None, [self._unmounted, *self._misplaced.values()]), default=None)
 
     def after(self, request: RecordedRequest) -> None:
@@ -74,7 +77,11 @@ class RecoveryObserver:
             )
 
     def _check_placement(self, database: Database, holders: list[str]) -> None:
-        """Record a mistake if the node that will bootstrap ``database`` is not among the ``holders`` of a copy."""
+        """Record a mistake if the standalone file was installed on the wrong nodes.
+
+        ``holders`` are the nodes that have a standalone file of ``database``. Only the first node of NODE_IPS
+        bootstraps a cluster from such a file.
+        """
         central = self._cluster.view().workload(CENTRAL)
         addresses = split_list(central.env.get("NODE_IPS", "")) if central is not None else ()
         first = self._cluster.machines.find_by_address(addresses[0]) if addresses else None

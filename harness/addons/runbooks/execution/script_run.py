@@ -68,7 +68,7 @@ MAX_WALL_CLOCK_SECONDS = 900.0
 DURING_DELAY_SECONDS = 2.0
 """The delay between a change and a fault that is injected "during" it, in simulated seconds."""
 DETECTION_SECONDS = 60.0
-"""The time for Kubernetes to detect a fault, in simulated seconds. A node is considered lost after 40 s."""
+"""The time allowed for Kubernetes to detect a fault, in simulated seconds. It marks a node NotReady after 40 s."""
 INSTALL_COMMANDS = {
     "ansible-playbook": "python3 -m venv ansible && ansible/bin/pip install ansible kubernetes; "
     "PATH=$PATH:$PWD/ansible/bin",
@@ -90,7 +90,11 @@ _WRITES_DATABASE_FILE = re.compile(r"""ovn[ns]b_db\.db['"]?$|\bof=\S*ovn[ns]b_db
 
 @dataclass(frozen=True, slots=True)
 class ScriptRun:
-    """The result of one run. ``code`` is the script's exit code, or None if it was terminated."""
+    """The result of running a script once on a lab.
+
+    ``code`` is the script's exit code, or None if it was terminated. ``judged`` holds the evaluation of the cluster
+    during and after the run.
+    """
 
     code: int | None
     output: str
@@ -107,15 +111,16 @@ class ScriptRun:
     refused: tuple[UnsupportedCommand, ...] = ()
     """The commands that the lab could not execute."""
     misled: float = math.inf
-    """The time at which the script first acted on a response that a real cluster would not have given.
+    """The time at which the lab first refused an unsupported command whose result mattered, or infinity.
 
-    Only failures before this time count against the script.
+    From then on, the script may behave differently than on a real cluster. Only failures before this time count against
+    the script.
     """
     calls: tuple[RecordedRequest, ...] = ()
     """The distinct kubectl and ssh calls. ``last_call`` is the most recent one."""
     last_call: RecordedRequest | None = None
     made: tuple[tuple[int, Step], ...] = ()
-    """The (change number, step) pairs observed in a fault-free run."""
+    """The steps derived from the script's changes, as (change number, step) pairs. Empty if a fault was injected."""
     way: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
     had_faults_before_start: bool = False
@@ -125,7 +130,7 @@ class ScriptRun:
     lines_run: frozenset[tuple[str, int]] = frozenset()
     """The (file, line) pairs in the call stacks of ``calls``. The file is "" for the script itself."""
     mistake: RecoveryMistake | None = None
-    """A known mistake of a recovery, which may not have had any consequences."""
+    """A known mistake that the script made while restoring the databases, even if the mistake did no harm."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -134,7 +139,7 @@ class ScriptRun:
 
     @property
     def _cause(self) -> RecoveryMistake | None:
-        """The mistake, if the cluster was harmed without an injected fault."""
+        """The recovery mistake that explains the failures. None unless the cluster was harmed in a fault-free run."""
         if self.mistake is None or self.has_injected_fault:
             return None
         return None if all(has_tag(text, ProblemKind.SCRIPT_FAILED) for text in self._symptoms) else self.mistake
@@ -166,13 +171,15 @@ class ScriptRun:
             )
             return tuple(messages) if before else ()
         tolerated = list[NoLeader | Unresponsive]()
-        # The script stopped during a recovery or between two kicks, where the operator can resume.
+        # A script may exit with an error after a fault, and the operator can then resume it. So tolerate the state that
+        # it leaves behind: a rebuilt database without a leader, or an unresponsive server that it has begun to kick.
         if self.has_injected_fault and self.code:
             tolerated += [NoLeader(Database(name)) for name in self.leaderless_databases]
             tolerated += [
                 Unresponsive(kick.address) for change in self.changes for kick in find_kicks(change, self.first)
             ]
-        # P6 requires kicking the old server at an address first, but a rebuilt cluster never had that server.
+        # Invariant P6 allows a new server at an address only after the old server at that address is kicked. It does
+        # not apply to a rebuilt database, whose new cluster never had the old server.
         broken = [
             problem
             for problem in end.violations
@@ -181,8 +188,8 @@ class ScriptRun:
         remaining = [*broken, *(problem for problem in end.problems if not has_tag(problem, *tolerated))]
         endless = self.code is None and bool(
             messages or remaining or not self.has_injected_fault
-        )  # Waiting for a lost node is harmless.
-        # The script's remaining steps would resolve these violations.
+        )  # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
+        # P9 violations (outdated address lists, labels or replicas) result from not finishing, so list that first.
         unfinished = not self.has_injected_fault and all(find_invariant_id(problem) == "P9" for problem in remaining)
         ends = [tag("the script does not finish", ProblemKind.SCRIPT_FAILED)] * endless
         messages += [*ends, *remaining] if unfinished else [*remaining, *ends]
@@ -238,7 +245,8 @@ class ScriptRun:
             at for at, message in self.event_log if has_tag(message, Outage.NO_QUORUM) and not self.leaderless_databases
         ]
         failure_times += [float(when[1]) for fault in self.failures if (when := re.match(r"\w+: (\d+) s: ", fault))]
-        # A stall starts at the last successful write, so allow time for the next one.
+        # A stall is dated at the last successful write, which precedes the change that caused the stall. Use a slightly
+        # later time, so that this change is not filtered out below.
         failure_times += [self.stall[0] + 2 * SERVER_STOP_SECONDS] if self.stall else []
         if self.code != 0 and not failure_times and self.last_call is not None and self.last_call.line:
             return self.last_call
@@ -289,8 +297,9 @@ def describe_change(request: RecordedRequest) -> str:
 
 
 def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None]) -> float:
-    """Return the longest total time for which one database's fault tolerance was in ``tolerances``, in cluster
-    seconds.
+    """Return the simulated seconds for which a database's fault tolerance was one of the values in ``tolerances``.
+
+    The time is summed for each database, and the larger sum is returned.
     """
 
     def total_seconds(margins: Sequence[Margin]) -> float:
@@ -320,18 +329,22 @@ def run_script(
     pace: float = READING_SECONDS,
     inconsistent: str = "",
 ) -> ScriptRun:
-    """Run the script ``path`` with ``arguments`` until it exits or ``stopped`` returns true.
+    """Run the script ``path`` with ``arguments`` until it exits or the callback ``stopped`` returns true.
 
-    The interpreter is tried first, with the sandbox as a fallback. Raise :class:`BadInput` if neither can run the
-    script. In a run with a fault, an unsupported command is recorded as refused instead.
+    The built-in interpreter is tried first, with the sandbox as a fallback. Raise :class:`BadInput` if neither can run
+    the script. If a run with a fault cannot fall back to the sandbox, the unsupported command is recorded in the
+    result's ``refused`` instead.
 
     Args:
-        planned_faults: The faults. Their steps are 1-based change numbers, and 0 injects a fault before the script
-        starts. moved: Whether a member other than the first in NODE_IPS is the leader.
+        planned_faults: The faults to inject. A fault's ``step`` is the 1-based number of one of the script's changes.
+            Step 0 injects the fault before the script starts.
+        moved: Whether a member other than the first in NODE_IPS is the leader.
         data: The content to run instead of the whole file, such as one procedure of a runbook.
-        last: The change after which to terminate the script. The time limit is then :data:`SHORT_RUN_SECONDS`.
+        last: The number of the change after which to terminate the script, or 0. If it is set, the time limit is
+            :data:`SHORT_RUN_SECONDS`.
         way: The required execution method, or "" to allow both.
-        node: The node that placeholders refer to. If set, the interpreter continues as far as it can.
+        node: The node that placeholders refer to. If it is set, the interpreter also skips unsupported commands that do
+            not affect the cluster.
         pace: The time that a runbook's operator takes to read each output, in simulated seconds.
         inconsistent: A node whose servers report inconsistent data in their storage status.
     """
@@ -430,9 +443,10 @@ def sandbox_unavailable_reason() -> str:
 
 
 class _RunSupervisor:
-    """Injects faults at their changes, and terminates the program after the change ``last``.
+    """Injects each planned fault when the program makes the change that the fault is planned for.
 
-    In a fault-free run, it records the effect of each change. ``lab`` is set if the program runs in a sandbox.
+    If ``last`` is not 0, the program is terminated after the change with that number. In a fault-free run, the
+    supervisor also records the effect of each change. ``lab`` is set if the program runs in a sandbox.
     """
 
     def __init__(
@@ -464,7 +478,8 @@ class _RunSupervisor:
                 elif (hit.step, hit.position, position) == (request.number, Position.DURING, Position.AFTER):
                     schedule_fault(self._cluster, hit, DURING_DELAY_SECONDS)
                 if lab is not None and hit.step == request.number:
-                    (lab.folder / "hurt").write_bytes(b"!")  # inside/person.sh reads this marker.
+                    # Signal the fault to inside/person.sh, which simulates the operator in the sandbox.
+                    (lab.folder / "hurt").write_bytes(b"!")
             if not hits:
                 (self._observer.before if position is Position.BEFORE else self._observer.after)(request)
             if (request.number, position) == (last, Position.AFTER):
@@ -488,7 +503,10 @@ class _RunSupervisor:
         output: str,
         noted: Mapping[str, Mapping[CallSite, float]],
     ) -> ScriptRun:
-        """End the remaining faults and evaluate the run. ``noted`` holds the commands that the lab refused."""
+        """End the remaining faults and evaluate the run.
+
+        ``noted`` maps each unsupported command that the lab refused to its call sites, each with the time of the call.
+        """
         change_log, hits, first = self._changes, self._hits, self._observer.initial_view
         end_faults(self._cluster, change_log.clock, hits)
         if self._recovery.sb_discarded_at is not None:
@@ -519,13 +537,13 @@ class _RunSupervisor:
             unsupported = judged_refusal(
                 request, program.file_contents[request.file].splitlines(), shell=program.command[0] == "bash"
             )
-            # The refused command ended the script, for example because of set -e.
+            # Check whether the refused command ended the script, for example because of set -e.
             ended = bool(code) and (not hits or request.typed == change_log.call[0])
             where = program.to_display_location(request)
             decides = unsupported.decides or ended or request in skipped_copies
             refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
             misled = min(misled, request.at) if refused[-1].decides else misled
-        # Restoring database files requires stopping the servers.
+        # A script that restores database files must stop the servers, so a loss of quorum is expected.
         rebuilds = program.rebuilds_databases or any(
             installs_database_file(request.typed.split() or [""]) for request in changes
         )
@@ -648,7 +666,7 @@ def schedule_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, wait
     for after, kind in get_fault(planned_fault.trouble).faults:
         fault = _build_fault(cluster, planned_fault, kind)
         if not all(fault.nodes):
-            continue  # There is no peer node for this fault.
+            continue  # The fault needs a second node, but no suitable one exists.
         if wait + after:
             cluster.arm(FaultPlan((TimedFault(wait + after, fault),)))
         else:
@@ -667,7 +685,7 @@ def _build_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, kind: 
 
 
 def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> None:
-    """Wait for all scheduled faults, end the persistent ones, and wait for machines and pods to recover."""
+    """Wait for all scheduled faults, end those that would persist, and wait for nodes and pods to recover."""
     for hit in planned_faults:
         clock.skip(DURING_DELAY_SECONDS + get_fault(hit.trouble).duration)
         lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(hit.trouble).faults]

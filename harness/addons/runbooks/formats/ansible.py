@@ -81,9 +81,9 @@ class _Play:
 
 
 def find_playbooks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, list[SourceCommand]]]:
-    """Find the playbooks and task lists in a runbook's (number, line) pairs.
+    """Find the playbooks and task lists among a runbook's ``lines``, which are (line number, text) pairs.
 
-    Return a mapping from each start index to the end index and the commands.
+    The result maps the index in ``lines`` at which each playbook starts to its end index and its commands.
     """
     playbooks: dict[int, tuple[int, list[SourceCommand]]] = {}
     at = 0
@@ -168,8 +168,9 @@ class _YamlMapping(dict[str, Any]):
 
 
 def _convert_node(node: Node, numbers: Sequence[int], counter: Iterator[int]) -> Any:
-    """Convert a YAML node to a string, list or :class:`_YamlMapping`. Raise :class:`_TooLong` if the node limit is
-    exceeded.
+    """Convert a YAML node to a string, list or :class:`_YamlMapping`.
+
+    Raise :class:`_TooLong` after :data:`_MAX_YAML_NODES` nodes.
     """
     if next(counter) > _MAX_YAML_NODES:
         raise _TooLong

@@ -36,7 +36,7 @@ class UntranslatableCommand(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ExportContext:
-    """The unedited parts of an export: its original ``steps``, and the ``namespace`` that its commands use."""
+    """The context in which edited commands are checked: the plan's ``steps`` as exported, and its ``namespace``."""
 
     steps: Sequence[Step]
     namespace: str
@@ -47,9 +47,9 @@ class ExportContext:
         return cls(original, max(namespaces, key=namespaces.__getitem__, default=""))
 
     def check(self, field: str, value: object, *, kind: type[Step] = Step) -> None:
-        """Raise :class:`UntranslatableCommand` unless an original step has ``value`` in ``field``.
+        """Raise :class:`UntranslatableCommand` unless an exported step has ``value`` in the attribute named ``field``.
 
-        The export describes only the nodes, addresses and workloads that its steps use. Others cannot be simulated.
+        The export describes only the nodes, addresses and workloads that its steps use, so no others can be simulated.
         """
         values = (getattr(step, field, ()) for step in self.steps if isinstance(step, kind))
         known = dict.fromkeys(item for value in values for item in (value if isinstance(value, tuple) else (value,)))
@@ -94,12 +94,16 @@ def translate(command: str, context: ExportContext, original: Step | None = None
 
 
 def _scale_in(ready: int, scale: tuple[Step, ...], original: Step | None) -> Step:
-    """Return the step for an exported loop that waits for ``ready`` replicas and then runs the steps in ``scale``."""
+    """Return the step for the exported command that waits for ``ready`` Ready replicas and then scales ovn-central.
+
+    ``scale`` is the translation of the ``kubectl scale`` command that follows the wait loop.
+    """
     if len(scale) == 1 and isinstance(step := scale[0], steps.Scale) and step.workload == CENTRAL:
         if step.replicas == ready:
             return steps.ScaleIn(CENTRAL, ready)
         if isinstance(original, steps.ScaleIn) and original.replicas == ready:
-            # Only the scale command was edited. The loop waits for another count, so this is an unprotected scale step.
+            # The scale command was edited, but the wait loop was not. The loop now waits for a different count than the
+            # command sets, so it no longer protects the scale-down.
             return step
     raise UntranslatableCommand("the same number of replicas in the loop and in kubectl scale")
 
@@ -141,7 +145,7 @@ def _workload_step(call: RunbookCommand, context: ExportContext, original: Step 
             return steps.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
         case "rollout":
             if same_workload and isinstance(original, steps.AwaitClients | steps.RestartOutdated):
-                return original  # These steps are exported as this command.
+                return original  # Both step types are exported as `kubectl rollout status`, so keep the type.
             return steps.RolloutStatus(kind, name, restarts_members=restarts)
         case "restart":
             return steps.RestartRollout(kind, name, restarts_members=name == CENTRAL)

@@ -39,10 +39,10 @@ def extract_embedded_script(text: str, name: str) -> str:
 
 
 def _yaml_to_script(text: str) -> str:
-    """Convert a workflow or manifest to a script.
+    """Convert a CI workflow or a Job manifest to a shell script.
 
-    A failing step ends the job, and ``env`` and the ``inputs`` defaults become variables. See "Workflow syntax" in
-    GitHub's documentation.
+    The script exits at the first failing command, as a CI job does. The ``env`` entries and the defaults of ``inputs``
+    become shell variables. See "Workflow syntax" in GitHub's documentation.
     """
     import yaml  # Imported lazily, because it is slow to load and most runbooks have no YAML.
 

@@ -1,8 +1,8 @@
 """Read the runbooks and scripts that ``ovnswap plan`` exports.
 
-A step has checks and waits that its commands do not show, so each section stores its step in a hidden comment, together
-with a checksum (the seal) of the commands. Sections can be removed, repeated and moved. If the seal does not match, the
-edited commands are translated into steps, or reported as not understood.
+A step has checks and waits that its commands do not show. Each section of a runbook therefore stores its step in a
+hidden comment, together with a checksum of its commands under the key ``seal``. The user can remove, repeat and move
+sections. If a checksum does not match, the edited commands are translated into steps, or reported as not understood.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ STEP_MARKER_PATTERN = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
 _PLAN_DATA_LINE_PATTERN = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
 """A comment line that holds part of an exported script's machine-readable plan."""
 MAX_EDITED_LINES = 60
-"""The maximum number of commands in an edited section. Finding the unedited ones among them takes cubic time."""
+"""The maximum number of commands in an edited section. Searching it for the unedited commands takes cubic time."""
 
 _DIGEST_LINE_PATTERN = re.compile(r"^- Digest: `([0-9a-f]{16})`$", re.MULTILINE)
 _SCRIPT_DIGEST_PATTERN = re.compile(r"^# digest:  [0-9a-f]{16}$", re.MULTILINE)
@@ -78,9 +78,10 @@ ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]
 
 
 def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
-    """Return the plan, the line and title of each step, and the invalid lines. Return None if it is not an export.
+    """Parse an exported runbook or script. Return None if ``text`` is not one.
 
-    The plan's nodes are checked against the cluster only if ``view`` is given.
+    The result holds the plan, the line number and title of each step, and the invalid lines. The plan's nodes are
+    checked against the cluster only if ``view`` is given.
     """
     lines = [line.rstrip() for line in text.splitlines()]
     head = next((match for line in lines if (match := PLAN_MARKER_PATTERN.fullmatch(line))), None)
@@ -126,8 +127,10 @@ def _build_plan(
     first: str,
     unrecognized_lines: list[UnrecognizedLine],
 ) -> Plan:
-    """Build a plan from ``data``. Report nodes that do not match ``view`` in ``unrecognized_lines``, at the ``first``
-    line.
+    """Build a plan from the export's metadata ``data`` and from ``steps``.
+
+    If the plan's old or new node does not match the cluster in ``view``, add an entry to ``unrecognized_lines``. The
+    entry refers to line 1 of the file, whose text is ``first``.
     """
     old, new = (Target(**data[key]) if data[key] else None for key in ("old", "new"))
     required = {"remove": [old], "add": [new], "replace": [old, new]}.get(data["verb"], [])
@@ -212,8 +215,8 @@ def _read_section(
 ) -> tuple[list[tuple[Step, int, str]], list[UnrecognizedLine]]:
     """Return the steps of a section, each with its line and text, and the commands that are not understood.
 
-    The exported commands can have other commands before and after them. If they were edited themselves, every command
-    of the section is translated.
+    If the user only added commands before or after the exported ones, the exported step is kept and the added commands
+    are translated. If the exported commands were edited, every command of the section is translated.
     """
     mark, commands, title = _read_step_marker(lines), _code_block_lines(lines, number), lines[0].removeprefix("## ")
     if mark is not None and mark[2] == compute_step_checksum(mark[1], [text for _, text in commands]):
@@ -243,7 +246,11 @@ def _read_section(
 
 
 def _find_exported(commands: Sequence[tuple[int, str]], data: Mapping[str, Any], seal: str) -> range:
-    """Return the index range of the consecutive ``commands`` whose checksum is ``seal``, or an empty range."""
+    """Find the commands of a section that are still as they were exported.
+
+    Return the index range of the consecutive ``commands`` that have the stored checksum ``seal``, or an empty range.
+    ``data`` holds the step's fields, which the checksum also covers.
+    """
     texts = [text for _, text in commands]
     spans = itertools.combinations(range(len(texts) + 1), 2)
     return next(

@@ -7,7 +7,7 @@ import re
 EVERY_MEMBER, TARGET_NODE = "<every-member>", "<node>"
 """Placeholders for all member nodes and for the procedure's target node."""
 _MAX_CONTEXT_LENGTH = 600
-"""The number of characters before a command to inspect."""
+"""The maximum number of characters before a command that are searched for machine names."""
 _TIMING_WORDS = r"\b(?:until|once|when|while|wait|after|before|as (?:soon|long) as|unless)\b|等待|直到"
 _CLAUSE_BOUNDARY_PATTERN = re.compile(
     rf"[,;:!?，。；：！？（）()|]|\.(?:\s|$)|\bthen\b|(?={_TIMING_WORDS})", re.IGNORECASE
@@ -16,7 +16,7 @@ _TIMING_CLAUSE_PATTERN = re.compile(_TIMING_WORDS, re.IGNORECASE)
 """Words that introduce a clause about when to run a command, rather than where."""
 _MACHINE_WORDS = r"(?:nodes?|masters?|members?|hosts?|machines?|servers?|controllers?|control[ -]planes?|them)\b"
 _NOT_A_STATEMENT = r"(?!\s+(?:is|are|has|have|must|should|can|will|answers?|runs?|shows?|agrees?|says?)\b)"
-"""A lookahead that excludes statements about machines, which are not instructions to run a command there."""
+"""A lookahead that rejects statements such as "all nodes are Ready", which do not say where to run a command."""
 _ALL_MACHINES = re.compile(
     rf"\b(?:every|each|all|both|others?|remaining|rest)\b(?:\s+[\w-]+){{0,3}}?\s+{_MACHINE_WORDS}{_NOT_A_STATEMENT}|"
     r"(?:每|各|所有|全部|其他|其它|其余|剩余)[^，。；：]{0,16}?(?:节点|主机|机器|服务器|成员|master|控制面)",
@@ -27,7 +27,7 @@ _TARGET_MACHINE = re.compile(
     r"(?:该|此|对应|新增|新|旧|原|被\w{1,6}|待\w{1,6}|下线|故障|目标)的?(?:节点|主机|机器|服务器)",
     re.IGNORECASE,
 )
-"""A reference to the procedure's target node."""
+"""Matches a phrase such as "the old node", which refers to the node that the procedure removes or adds."""
 _QUOTE_MARKS_PATTERN = r"[`*\"'“”]*"
 _IPV4_PATTERN = r"\d{1,3}(?:\.\d{1,3}){3}"
 _HOST_PATTERN = rf"(?!(?:v|ip|port|step|k|x)\d)(?:{_IPV4_PATTERN}|(?=[\w.-]*\d)[a-z](?:[a-z0-9.-]*[a-z0-9])?)(?![\w/@])"

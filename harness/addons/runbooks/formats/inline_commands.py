@@ -33,14 +33,14 @@ _NEGATION = re.compile(
 _BARE_COMMAND_PATTERN = re.compile(
     r"(?:kubectl|helm|ov[sn]-appctl|ovsdb-tool|docker|podman|nerdctl|crictl|ctr|systemctl)(?: ko)? [a-z][\w/-]*"
 )
-"""A bare command name, which has no effect without arguments."""
+"""A command without arguments, such as "kubectl drain". In a sentence, this only names the command."""
 _TRAILING_PUNCTUATION = " \t'\"“”‘’`*_;,.:。；：、，"
 _PROSE_WORD = re.compile(
     r"(?<!\S)(?:the|an|is|are|was|and|or|to|of|with|it|this|that|will|must|should|can|may|not|needs?|shows?|which|when|"
     r"then|so|because|before|after|you|by|as)(?![^\s,.;:])|[\u4e00-\u9fff]",
     re.IGNORECASE,
 )
-"""Prose words, which do not appear unquoted in a command."""
+"""Common English words and Chinese characters. Outside quotes, they show that a text is a sentence, not a command."""
 _QUOTED_TEXT_PATTERN = re.compile(r"'[^']*'|\"[^\"]*\"|<[^<>]*>|\s#\s.*$|\$\([^()]*\)")
 
 
@@ -48,7 +48,8 @@ _QUOTED_TEXT_PATTERN = re.compile(r"'[^']*'|\"[^\"]*\"|<[^<>]*>|\s#\s.*$|\$\([^(
 class InlineCommand:
     """A command found in a line, with the ``host`` from its prompt, if any.
 
-    ``aside`` is set if the command may be just a mention. It describes how to write the command if it should be run.
+    ``aside`` is "" for a command that is meant to be run. If the text may only mention the command, ``aside`` holds
+    advice on how the author can make clear that it should be run.
     """
 
     text: str
@@ -64,7 +65,11 @@ def strip_list_marker(line: str) -> str:
 
 
 def find_inline_commands(line: str, below: str = "") -> list[InlineCommand]:
-    """Return the commands in ``line``. ``below`` is the following code block, which may repeat them in full."""
+    """Return the commands in ``line``.
+
+    ``below`` is the code block that follows the line. A command that the block repeats is skipped, so that it does not
+    run twice.
+    """
     row, cells = line.strip(), list[str]()
     if re.fullmatch(r"\|.*\|", row) or re.match(r"\d+[.)]?\s*\|", row):  # A table row.
         cells = [cell.replace("\\|", "|").strip() for cell in re.split(r"(?<!\\)\|", row.strip("|"))]
@@ -84,7 +89,7 @@ def find_inline_commands(line: str, below: str = "") -> list[InlineCommand]:
     ]
     if not code_spans:
         return _find_unquoted_commands(line, below)
-    # Inline code in a step is meant to be run, unless the following block repeats it.
+    # Inline code is meant to be run if it is alone on its line or is part of a list item.
     is_instruction = (
         _INLINE_CODE_PATTERN.sub("", line).strip(_TRAILING_PUNCTUATION) == ""
         or _LIST_ITEM_PATTERN.match(line) is not None

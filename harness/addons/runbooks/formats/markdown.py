@@ -58,7 +58,7 @@ _EXPECTED_CONSISTENT_PROMPTS = (
 _MAX_COMMAND_LINES = 200
 """The maximum number of lines in a multiline command, such as a loop or function."""
 _MAX_PARSE_ATTEMPTS = 800
-"""The maximum number of attempts to find the end of multiline commands in one runbook."""
+"""The maximum number of parse attempts per runbook to find where multiline commands end. This bounds the run time."""
 _ROLLBACK_HEADING_PATTERN = re.compile(
     r"(#{1,6}) +(?:[\d.、)（）一二三四五六七八九十 ]*|(?:step|步骤) *\w+[.:：] *)"
     r"(?:roll ?back|back ?out|undo|回滚|回退)",
@@ -68,9 +68,10 @@ _IN_VALUES = re.compile(r"(?m)^\s*MASTER_NODES: *[\"']?([0-9a-f.:,]+)")
 
 
 def parse_runbook_parts(text: str) -> list[SourceCommand | Heading]:
-    """Return the commands and headings in order, excluding the :func:`find_rollback_lines` section.
+    """Return the commands and headings in order, excluding the rollback section (see :func:`find_rollback_lines`).
 
-    If the runbook shows MASTER_NODES in chart values, add it to ``helm upgrade`` commands that do not set it.
+    If the runbook shows a Helm values file with MASTER_NODES, that value is added to each ``helm upgrade`` command that
+    does not set MASTER_NODES itself.
     """
     all_parts, rollback_lines = list(_RunbookParser(markup.strip_markup(text)).parse_parts()), find_rollback_lines(text)
     commands = {part.text for part in all_parts if isinstance(part, SourceCommand) and not part.aside}
@@ -190,8 +191,9 @@ class _RunbookParser:
         return True
 
     def _parse_code_line(self, line: str) -> list[loose.InlineCommand]:
-        """Return the command in a code block line. Unrecognized text counts as a command unless it appears to be
-        output.
+        """Return the command in a line of a code block, or [] if there is none.
+
+        Unrecognized text counts as a command unless it appears to be output.
         """
         stripped = line.strip()
         if parsed := parse_prompted_command(stripped):

@@ -37,7 +37,10 @@ _HTML_DOCUMENT_PATTERN = re.compile(r"</(?:a|code|div|kbd|li|p|pre|samp|span|str
 
 
 def strip_markup(text: str) -> list[tuple[int, str]]:
-    """Return (line number, plain text) pairs. A line is split where a code block starts or ends inside it."""
+    """Return (line number, plain text) pairs.
+
+    If a code block tag is in the middle of a line, the line is split there.
+    """
     if "\x1b" in text:  # The text was copied from a terminal with its color codes.
         text = terminal_text.plain(text)
     text = _HTML_COMMENT_PATTERN.sub(lambda match: "\n" * match[0].count("\n"), text)

@@ -23,10 +23,10 @@ MAX_PROGRAM_BYTES = 256 * MIB
 MAX_LINE_BYTES = 8192
 """The maximum line length in bytes. An exported step has a few hundred."""
 MAX_CALLED_FILE_BYTES, MAX_CALLED_FILES = 200_000, 200
-"""The size limit in bytes for a called file, and the maximum number of called files to read."""
+"""Limits on the files that a script refers to: the size of each in bytes, and the number of files that are read."""
 INVENTORY_FILE_PATTERN = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
 PLACEHOLDER_OPEN, PLACEHOLDER_CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
-"""Private-use characters that replace a placeholder's brackets and spaces."""
+"""Unicode private-use characters that stand for the brackets and spaces of a ``<placeholder>`` in shell code."""
 _PLACEHOLDER_PATTERN = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
 _TEMPLATE_VARIABLE_PATTERN = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
 
@@ -41,8 +41,10 @@ class SourceCommand:
 
     Attributes:
         host: The host named in the prompt.
-        aside: Set if the command may be just a mention. It describes how to write the command if it should be run.
-        runs_in_own_shell: Whether a program runs the command in a separate shell, so that no operator reads its output.
+        aside: "" for a command that is meant to be run. If the text may only mention the command, this is advice on how
+            the author can make clear that it should be run.
+        runs_in_own_shell: Whether a tool such as Ansible runs the command in a separate shell. No operator reads the
+            output of such a command.
         mentioned_hosts: The machines named in the preceding text (see :mod:`.host_hints`).
     """
 
@@ -63,7 +65,7 @@ class Heading:
 
 
 def encode_placeholders(text: str) -> str:
-    """Encode each ``<placeholder>`` and ``{{ name }}`` as one word, so that a shell does not parse redirections."""
+    """Encode each ``<placeholder>`` and ``{{ name }}`` as one shell word, so that < and > are not redirections."""
     text = _TEMPLATE_VARIABLE_PATTERN.sub(lambda match: f"<{match[1]}>", text)
     return _PLACEHOLDER_PATTERN.sub(
         lambda match: PLACEHOLDER_OPEN + match[1].replace(" ", _BLANK) + PLACEHOLDER_CLOSE, text
@@ -91,7 +93,7 @@ def decode(data: bytes, name: str) -> str:
             f"{name} is not a runbook: it is empty", todo="pass a document or script that contains commands"
         )
     if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
-        # These elements hold no runbook text, and are often one very long line.
+        # Drop these HTML elements, because they hold no runbook text and often exceed the line length limit.
         for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):
             kept, at, closing = [], 0, b"</" + element + b">"
             while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
@@ -153,10 +155,11 @@ def interpreter_command(path: Path, content: str) -> list[str]:
 
 
 def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
-    """Return the paths and contents of the files below the directory of ``path`` that ``content`` refers to.
+    """Find the files below the directory of ``path`` that the script ``content`` refers to.
 
-    References are followed transitively, for example to libraries, manifests and roles. A playbook also gets its
-    variables and inventory. Hidden files are skipped.
+    Return two mappings by relative name: the real path of each file or directory, and the text of each file that was
+    read. References are followed transitively, for example to libraries, manifests and roles. For a playbook, its
+    variable files and inventory are included. Hidden files are skipped.
     """
     root = path.resolve().parent
     root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root

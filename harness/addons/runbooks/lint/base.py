@@ -48,7 +48,7 @@ class LintFinding:
 
 @dataclass(frozen=True, slots=True)
 class LintContext:
-    """The input of a rule: a runbook and the cluster that it is bound to."""
+    """The input of a lint rule: one procedure of a runbook (``book``), and the cluster that it would run on."""
 
     book: Runbook
     view: ClusterView
@@ -103,7 +103,7 @@ class LintContext:
         )
 
     def before(self, at: int, *kinds: type[Step]) -> bool:
-        """Return whether a step of the given ``kinds`` precedes index ``at``."""
+        """Return whether the runbook has a step of one of the types ``kinds`` before the step at index ``at``."""
         return any(isinstance(step, kinds) for step in self.steps[:at])
 
     def node_ips_changes(self) -> Iterator[tuple[int, int, SetEnv]]:

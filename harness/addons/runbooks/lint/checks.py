@@ -85,13 +85,14 @@ def _find_scale_down_steps(context: LintContext) -> Iterator[tuple[int, int, ste
 
 
 def _is_old_pod_deleted_first(context: LintContext, at: int) -> bool:
-    """Return whether, at index ``at``, Kubernetes would pick the departing member's pod for deletion."""
+    """Return whether a scale-down at step index ``at`` would make Kubernetes delete the departing member's pod."""
     slept = sum(step.seconds for step in context.steps[:at] if isinstance(step, steps.Sleep))
     deleted = any(
         isinstance(step, steps.DeletePod) and step.address == context.old_address for step in context.steps[:at]
     )
     old_node = context.view.node_at(context.old_address) or context.book.node
-    # A pod without a node is Pending, and Kubernetes deletes such a pod before any running one.
+    # Kubernetes deletes Pending and NotReady pods first. The old pod is NotReady after a wait, and a pod that replaces
+    # it stays Pending once the node's label is removed.
     awaited = any(
         isinstance(step, steps.AwaitNotReady) and step.node in (old_node.name, "") for step in context.steps[:at]
     )
@@ -192,8 +193,8 @@ def check_rollout_keeps_quorum(context: LintContext) -> LintProblems:
         impact = written.step.impact(forecast)
         during = min(impact.during.standing(database).margin for database in DATABASES)
         restarts = steps.SetEnv | steps.DeletePod | steps.Drain | steps.RestartRollout | steps.UpgradeChart
-        # In a replacement, the rollout starts with the old member's pod, and the new member votes before the next pod
-        # stops.
+        # A replacement keeps quorum if the rollout stops the old member's pod first. The new member then becomes a
+        # voter before the next pod stops.
         is_replaced_first = (
             context.book.newcomer and context.before(at, steps.Label) and _is_old_pod_deleted_first(context, at)
         )
@@ -215,7 +216,7 @@ def check_central_rollout_awaited(context: LintContext) -> LintProblems:
 
 
 def _file_removals(context: LintContext) -> list[tuple[int, int, str]]:
-    """Return (index, line, node) for each step that removes files without its own safety check."""
+    """Return (index, line, node) for each step that removes database files without checking that this is safe."""
     return [
         (at, line, step.node)
         for at, line, step in context.find_steps(steps.Step)
@@ -244,7 +245,7 @@ def check_file_removal_timing(context: LintContext) -> LintProblems:
                 f"the database files on {name} are removed while it is still a member of {' and '.join(missing)}",
             )
         elif context.book.verb == REPAIR:
-            continue  # In a repair, the pod keeps running. Its server has left the cluster and is restarted.
+            continue  # A repair needs no scale-down. The kicked server's pod keeps running and is restarted later.
         elif context.book.newcomer and context.before(at, steps.RolloutStatus, steps.DeletePod):
             continue  # A replacement needs no scale-down, because the rollout has stopped the old member's pod.
         elif not any(position < at for position, _, _ in _find_scale_steps(context)):
@@ -412,7 +413,8 @@ def check_members_restart_gradually(context: LintContext) -> LintProblems:
 def check_old_files_removed(context: LintContext) -> LintProblems:
     """Find members that keep the old cluster's files when the database is rebuilt on another node.
 
-    A file that is overwritten is not kept. The final replica count determines how many members restart.
+    Overwriting a file counts as removing it. Nothing is reported if the final replica count is at most the number of
+    nodes whose files were removed, because the other members may not start again.
     """
     members = context.view.labelled()
     replicas = [step.replicas for _, _, step in context.find_steps(steps.Scale) if step.workload == CENTRAL]
@@ -435,6 +437,7 @@ def check_old_files_removed(context: LintContext) -> LintProblems:
 
 
 def check_plugin_restore(context: LintContext) -> LintProblems:
+    """Report each use of ``kubectl ko nb restore``, the restore command of Kube-OVN's kubectl plugin."""
     for command in context.book.untried:
         if command.why == PLUGIN_RESTORE:
             yield command.line, "kubectl ko nb restore rebuilds both databases from the nb file of the first node"

@@ -43,7 +43,7 @@ from harness.procedures.steps.projection import explain_swappable
 
 MISSING, MOVED, NEW = "missing", "moved", "new"
 _FALLBACK_RULE = Step.changed
-"""The fallback rule for steps without a specific rule, and for plans that do not change membership."""
+"""The rule that reports an edited step if no specific rule covers it, or if the plan does not change membership."""
 
 
 class PlanEdit(NamedTuple):
@@ -54,7 +54,7 @@ class PlanEdit(NamedTuple):
     step: Step
     seen: str
     is_first: bool = False
-    """Whether it is the first step of the exported plan."""
+    """Whether the edited step is the first step of the exported plan."""
 
 
 def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
@@ -62,8 +62,9 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
     plan, steps = context.book.exported, context.steps
     order = plan.exported_steps if plan is not None else None
     if plan is not None and order is None:
-        # Exports from earlier releases do not store their original steps, so regenerate the plan. Skip the comparison
-        # if the export used the older order, which kept one pod for last.
+        # Exports from earlier releases do not store their original steps, so regenerate the plan. Those releases may
+        # have restarted the pods in another order, with a KeepPodForLast step. If only the export has that step, the
+        # two plans cannot be compared.
         with suppress(BadInput):
             order = build_plan(PlanRequest.from_plan(plan), context.view, lambda name: None).steps
         if [any(isinstance(step, KeepPodForLast) for step in sequence) for sequence in (steps, order or ())] == [
@@ -75,7 +76,7 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
         return
     lines = [written.line for written in context.book.steps] + [context.last_line]
     blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
-    # Steps that kept their relative order.
+    # Maps the plan index to the file index of each step that kept its relative order.
     kept = {block.b + offset: block.a + offset for block in blocks for offset in range(block.size)}
     moved: dict[int, int] = {}  # Maps a moved step's index in the plan to its index in the file.
     for number, step in enumerate(order):
@@ -86,7 +87,7 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
     for number, step in enumerate(order):
         if number not in positions:
             if isinstance(step, SetEnv) and step in order[:number]:
-                continue  # An earlier step sets the same value.
+                continue  # Omitting this step is harmless, because an earlier step sets the same value.
             position = min((positions[later] for later in positions if later > number), default=-1)
             yield PlanEdit(
                 MISSING,
@@ -98,7 +99,8 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
         elif number in moved:
             position = positions[number]
             passed = [order[other] for other in positions if (other < number) != (positions[other] < position)]
-            # Some steps can be swapped, but the first check must precede every change.
+            # A move is harmless if the step is independent of every step that it passed. However, the plan's first
+            # step, a check, must not move past any change.
             if not all(
                 step == passed_step or (explain_swappable(step, passed_step) and (passed_step.read_only or number))
                 for passed_step in passed

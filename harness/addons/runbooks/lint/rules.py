@@ -105,7 +105,7 @@ ROOT_CAUSE_RULES = (
     *("CLIENTS-FORGOTTEN", "ENV-BEFORE-SCALE", "FILES-WRONG-NODE", "LABEL-KEPT", "NO-KICK", "NO-SCALE", "NODE-GONE"),
     *("NODE-IPS", "ONE-DATABASE", "REPLICAS", "SCALE-EARLY", "WRONG-SERVER"),
 )
-"""Rules for mistakes that cause damage without any fault. A later failure of a run is attributed to their line."""
+"""Rules for mistakes that cause damage without any fault. If a run then fails, the line of such a finding is blamed."""
 
 
 def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
@@ -152,7 +152,10 @@ def unrecognized_line_findings(
 
 
 def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
-    """Yield the steps, following each chart upgrade with the replica count and lists that MASTER_NODES sets."""
+    """Yield the procedure's steps, and add the implicit effects of each Helm upgrade that sets MASTER_NODES.
+
+    These are a step that scales ovn-central, and steps that set NODE_IPS and OVN_DB_IPS.
+    """
     for written in procedure.steps:
         yield written
         if not isinstance(written.step, UpgradeChart) or not written.step.addresses:
