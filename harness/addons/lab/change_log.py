@@ -41,7 +41,8 @@ class ChangeLog:
         the location of the previous command is used.
         """
         text = shlex.join(arguments)
-        if NODE_SHELL_NAMESPACE in arguments:  # The lab's ssh program sent this command.
+        # The lab's ssh wrapper runs as kubectl exec in this namespace, so record the command as ssh.
+        if NODE_SHELL_NAMESPACE in arguments:
             node, *args = [
                 arg for arg in arguments[arguments.index(NODE_SHELL_NAMESPACE) + 1 :] if arg not in ("-i", "--")
             ] or [""]

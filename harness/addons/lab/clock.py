@@ -31,22 +31,22 @@ REQUEST_DURATION = 0.05
 """The duration of each request, in simulated seconds."""
 
 SLOWDOWN_THRESHOLD = 20
-"""The number of repetitions that determines when a repeated command is slowed down.
+"""The number of calls per stage by which a repeated command is slowed down.
 
-After twice this many identical calls, each call consumes more simulated time. A polling loop without a sleep then
-reaches the script's time limit after a practical number of iterations.
+From twice this many identical calls on, each request consumes more simulated time. A polling loop without a sleep
+therefore reaches the script's time limit after a practical number of iterations.
 """
 
 SECONDS_PER_DAY = 86400.0
-"""Seconds per day. A run starts at midnight UTC, so its timestamps have today's date and are reproducible all day."""
+"""Seconds per day. A script's clock starts at today's midnight UTC, so all runs on one day have equal timestamps."""
 
 
 class LabClock:
     """A clock that advances simulated time at ``speed`` times the rate of wall-clock time.
 
     ``wall`` returns the wall-clock time in seconds since the epoch. The callbacks in ``tick_callbacks`` and
-    ``query_callbacks`` run whenever simulated time advances. Callbacks that query servers belong in
-    ``query_callbacks``.
+    ``query_callbacks`` run whenever simulated time advances. Callbacks that query the database servers belong in
+    ``query_callbacks``, because they must run in a thread if the servers are real.
     """
 
     is_sequential = False
@@ -57,7 +57,7 @@ class LabClock:
         self.tick_callbacks: list[Callable[[], None]] = []
         self.query_callbacks: list[Callable[[], None]] = []
         self.repeat_count = 0
-        """The number of earlier calls of the current command."""
+        """The number of times that the script has already run its current command line."""
         self.step = math.inf
         """The maximum number of simulated seconds between two runs of the callbacks."""
         self.tick = TICK_SECONDS
@@ -83,7 +83,11 @@ class LabClock:
         self.begin_request()
 
     async def sleep(self, seconds: float, *, limit: bool = False) -> None:
-        """Wait for ``seconds`` of simulated time. ``limit`` marks the wait as a timeout for a concurrent operation."""
+        """Wait for ``seconds`` of simulated time.
+
+        Set ``limit`` if the wait is the timeout of another operation. The sandbox's clock does not skip ahead for such
+        a wait alone.
+        """
         await asyncio.sleep(seconds / self.speed)
         self.advance()
 
@@ -140,8 +144,9 @@ class LabClock:
         return min(wall_time, self._anchors[index + 1][1]) if index + 1 < len(self._anchors) else wall_time
 
     def to_cluster_time(self, when: float) -> float:
-        """Convert the wall-clock time ``when`` to simulated Kubernetes time. This is the inverse of
-        :meth:`to_wall_time`.
+        """Convert the wall-clock time ``when`` to simulated Kubernetes time.
+
+        This is the inverse of :meth:`to_wall_time`.
         """
         index = max(0, bisect_right(self._anchors, when, key=lambda anchor: anchor[1]) - 1)
         anchor_time, since = self._anchors[index]

@@ -70,9 +70,7 @@ class KubectlArguments:
         return {"labelSelector": labels, "fieldSelector": fields}
 
     def allow_only(self, *known: str) -> None:
-        """Raise :class:`NeedsRealKubectl` if the command has an option other than ``--namespace`` and those in
-        ``known``.
-        """
+        """Raise :class:`NeedsRealKubectl` if any option other than ``--namespace`` is not in ``known``."""
         if not {*self.options} <= {*known, "namespace"}:
             raise NeedsRealKubectl
 
@@ -115,8 +113,9 @@ def parse_resource(names: Sequence[str]) -> tuple[Resource, str, Sequence[str]]:
 class KubectlResult(NamedTuple):
     """The exit code and output of a command.
 
-    ``later`` is output that a second process would print after ``out``. In a real pipeline, a reader that needs only
-    ``out`` may have exited before ``later`` is written.
+    ``later`` is further output that follows ``out`` after a pause, as when ``kubectl ko nb status`` runs its second
+    ``kubectl exec``. It is kept separate to simulate SIGPIPE: a reader such as ``grep -q`` may exit before ``later`` is
+    written.
     """
 
     code: int
@@ -128,8 +127,8 @@ class KubectlResult(NamedTuple):
 class InProcessKubectl:
     """An in-process kubectl, which must be called from the thread that serves the API.
 
-    Set ``alone`` if there is no real kubectl to fall back to. It then also runs commands whose effect it can reproduce
-    but whose exact output it cannot, and it propagates the API server's Refusal.
+    Set ``alone`` if there is no real kubectl to fall back to. This class then also runs commands for which it can
+    reproduce the effect, but not kubectl's exact output. It also lets the API server's Refusal propagate to the caller.
     """
 
     def __init__(self, changes: ChangeLog, objects: LabObjects, containers: Containers, *, alone: bool = False) -> None:
@@ -277,7 +276,7 @@ class InProcessKubectl:
         request = self._change_log.record_request(f"exec in {name}: {' '.join(argv)}", "kubectl exec")
         try:
             return await self._containers.run(shell, argv, streams)
-        finally:  # Also run the hook if the client has disconnected.
+        finally:  # Run the after-change hook even if the command was cancelled because the client disconnected.
             if request.number:
                 self._change_log.after_change(request)
 
@@ -523,7 +522,7 @@ class InProcessKubectl:
         target, extra = self._resolve_target(args.names[2:], args.namespace)
         if target.resource not in (resources.DEPLOYMENTS, resources.DAEMONSETS) or extra:
             raise NeedsRealKubectl
-        if verb != "status":  # kubectl, pkg/polymorphichelpers
+        if verb != "status":  # restart, pause and resume are patches (see pkg/polymorphichelpers in kubectl).
             if bool(self._get_object(target)["spec"].get("paused")) is not (verb == "resume"):
                 return KubectlResult(
                     1, err=f"error: can't {verb} {target.name}: it is {'not ' * (verb == 'resume')}paused\n".encode()
@@ -559,9 +558,10 @@ class InProcessKubectl:
     async def _wait_for_state(
         self, target: RequestTarget, seconds: float, accepts: Callable[[Object | None], bool]
     ) -> bool:
-        """Wait until ``accepts`` accepts the current or a later state of the object. Return False on timeout.
+        """Wait until the predicate ``accepts`` is true for the object ``target``. Return False on timeout.
 
-        ``accepts`` receives None if the object does not exist.
+        The predicate is called with the current state and with each later state, or with None if the object does not
+        exist.
         """
         objects, clock = self._objects, self._objects.clock
         version, key = objects.version, (target.resource.kind, target.namespace, target.name)

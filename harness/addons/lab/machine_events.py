@@ -39,7 +39,7 @@ _STEP_PATTERN = re.compile(
 
 
 class MachineEvent(NamedTuple):
-    """An infrastructure event.
+    """An infrastructure event, such as a node reboot or replacement. ``says`` is its description.
 
     Each step is a pair: an action and its node (with an optional label or taint), or ``wait`` and a number of seconds.
     If ``each`` is set, the steps run once for each member.
@@ -51,7 +51,7 @@ class MachineEvent(NamedTuple):
 
 
 def parse_events(text: str, source: str) -> dict[str, MachineEvent]:
-    """Parse TOML into events, keyed by name. Raise :class:`BadInput` with ``source`` and any invalid step."""
+    """Parse TOML into events, keyed by name. Raise :class:`BadInput`, naming the file ``source``, if it is invalid."""
     try:
         data = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
@@ -76,7 +76,10 @@ def parse_events(text: str, source: str) -> dict[str, MachineEvent]:
 
 
 def keeps_quorum(event: MachineEvent, members: int) -> bool:
-    """Return whether ``members`` members can keep quorum during the event, if a controller removes deleted nodes."""
+    """Return whether a cluster with ``members`` members keeps quorum during the event.
+
+    This assumes that a controller removes a member from the Raft cluster when its node is deleted.
+    """
     down, max_down = set[str](), 0
     for action, node in event.steps:
         if action == "stop":
@@ -90,8 +93,8 @@ def keeps_quorum(event: MachineEvent, members: int) -> bool:
 class Infrastructure:
     """A runner for infrastructure events on ``cluster``.
 
-    ``log`` records each step with its time. The calling rules of :class:`harness.addons.lab.practice.PracticeSession`
-    also apply to this class.
+    ``log`` records each step with its time. Call the methods only between two API requests, like those of
+    :class:`harness.addons.lab.practice.PracticeSession`.
     """
 
     def __init__(self, cluster: LabCluster) -> None:
@@ -204,7 +207,8 @@ class Infrastructure:
             case "cordon" | "uncordon":
                 self._nodes.cordon(node, action == "cordon")
             case "drain":
-                # Wait only for the current pods, because new ovn-central pods tolerate the cordon.
+                # Wait only for the pods that are on the node now. ovn-central tolerates the cordon, so a new pod may be
+                # scheduled on the node again.
                 evicted = self._pod_names_on(node)
                 yield from self._wait_until(
                     lambda: not [*map(self._evict, set(evicted) & set(self._pod_names_on(node)))], DRAIN_TIMEOUT

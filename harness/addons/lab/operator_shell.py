@@ -30,7 +30,7 @@ HOME, CONTAINER_DB_DIRECTORY = "/script", "/etc/ovn"
 STANDARD_DIRECTORIES = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/lock")
 """Empty directories that scripts expect on any machine."""
 NODE_PROGRAMS = ("cp", "install", "ls", "mv", "ovsdb-tool", "rm", "unlink")
-"""Programs that run on the script's nodes when they access the database directory."""
+"""Programs that run on the nodes in ``OperatorShell.here``, instead of locally, if they use the database directory."""
 DEFAULT_VARIABLES = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _CLIENT_OPTIONS = ("context", "kubeconfig", "namespace", "request-timeout")
 

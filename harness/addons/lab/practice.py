@@ -41,7 +41,7 @@ ROLLOUT_TIMEOUT = 300.0
 """The timeout for rollouts to finish after the session ends, in simulated seconds."""
 
 EARLIEST_FAULT, LATEST_FAULT = 120, 900
-"""The earliest and latest time of the game day fault, in simulated seconds."""
+"""The time range for the surprise fault of a game day, in simulated seconds after the fault is scheduled."""
 
 GAME_DAY_FAULTS = (
     FaultKind.CRASH,
@@ -54,7 +54,7 @@ GAME_DAY_FAULTS = (
     FaultKind.WIPE,
     FaultKind.DELAY,
 )
-"""The possible game day faults. The lab does not revert them automatically."""
+"""The faults from which a game day's surprise fault is chosen. The lab does not revert them automatically."""
 
 NO_PLAN = Plan("practice", "practice", None, None, ())
 
@@ -98,9 +98,10 @@ class PracticeSession:
             with self._lock:
                 view = self._monitored.view()
                 if not view.pods_of(CENTRAL) and not isinstance(self._cluster, SimulatedExecutor):
-                    # An operator who has stopped all servers may bootstrap the databases again (S16). Assume that this
-                    # happens, because the files of real servers do not show that they stopped, and manual commands are
-                    # not reported to the monitor.
+                    # An operator who has stopped all servers may bootstrap the databases again. With real servers, the
+                    # monitor cannot see this: their files do not show that they stopped, and manual commands are not
+                    # reported to it. So report a bootstrap to the monitor now, or invariant S16 would treat the new
+                    # cluster as a violation.
                     for database in DATABASES:
                         self._monitored.monitor.act(
                             OperatorAction(view.at, OPERATOR, "found_cluster", (database,), view)
@@ -112,13 +113,13 @@ class PracticeSession:
         self._client.stop()
 
     def accept_data_loss(self, database: Database, until: float) -> None:
-        """Do not count the loss of the rows written before ``until``, which the operator discarded on purpose."""
+        """Exempt the rows written before ``until`` from the data loss check, because the operator discarded them."""
         self._monitored.monitor.context.restored[database] = until
 
     # -- faults -------------------------------------------------------------------------------------------------------
 
     def schedule_game_day_fault(self, seed: int) -> None:
-        """Schedule a game day fault. ``seed`` determines its kind, node and time."""
+        """Schedule the surprise fault of a game day. ``seed`` determines its kind, node and time."""
         tape = Tape(seed=seed)
         possible = [kind for kind in GAME_DAY_FAULTS if kind in self._cluster.faults]
         kind = possible[tape.choose("game day: fault", len(possible))]
@@ -182,12 +183,14 @@ class PracticeSession:
                 self._cluster.wait(are_rollouts_done, ROLLOUT_TIMEOUT, "rollouts to finish")
             wait_until_settled(self._monitored)
             history = self._client.stop()
-            # Health problems are already reported, so do not report them again as leftovers of the run.
+            # Skip the final tidiness checks if the cluster is unhealthy. They would report the same problems again.
             is_final = finished and not health.all_problems(self._cluster.view())
             end = check_end_state(
                 self._cluster, NO_PLAN, history, self._monitored.monitor, self._monitored.before, finished=is_final
             )
-            for database in DATABASES:  # A server keeps using a deleted file until it exits.
+            # A server keeps using a deleted file until it exits, so a healthy status does not prove that the file
+            # exists.
+            for database in DATABASES:
                 for node, status in self._cluster.view().statuses(database):
                     names = self._cluster.files(node).names if status.is_member else None
                     if names is not None and database.file not in names:
@@ -200,7 +203,8 @@ class PracticeSession:
             reasons = (*end.lost, *end.violations, *end.problems)
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
-            # Every server in a lab is reachable, so no response means that no server was running.
+            # A tolerance of None means that no server responded. In a lab, this can only mean that none was running, so
+            # count it as a loss of quorum.
             lines = {
                 db.value: [sample.tolerated_failures for sample in line]
                 for db, line in recording.margins.items()
@@ -211,7 +215,7 @@ class PracticeSession:
 
 
 def is_tidiness_violation(violation: str) -> bool:
-    """Return whether the violated invariant concerns only the tidiness of the cluster (``Grade.ORDER``)."""
+    """Return whether the message ``violation`` is about an invariant that concerns only tidiness (``Grade.ORDER``)."""
     invariant_id = find_invariant_id(violation)
     return any(
         invariant.id == invariant_id and Grade.ORDER in (invariant.grade, invariant.end_grade)

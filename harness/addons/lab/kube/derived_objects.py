@@ -21,7 +21,10 @@ LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class DerivedObjects:
-    """A generator of derived objects. Each public method yields all objects of one kind."""
+    """Builds the API objects that the simulation does not store, such as ReplicaSets and Leases.
+
+    Each public method yields all objects of one kind.
+    """
 
     def __init__(self, cluster: Cluster, times: LabClock) -> None:
         self._kube = cluster
@@ -81,7 +84,7 @@ class DerivedObjects:
     def controller_revisions(self) -> Iterator[Object]:
         """Yield the ControllerRevisions that ``rollout history`` and ``rollout undo`` read for DaemonSets.
 
-        A restored template becomes the newest revision.
+        If a DaemonSet returns to an earlier pod template, that template becomes the newest revision.
         """
         for daemonset in self._kube.daemonsets.values():
             history = self._history.setdefault(daemonset.uid, {})
@@ -100,7 +103,10 @@ class DerivedObjects:
                 }
 
     def per_namespace(self, kind: str, name: str, **rest: Object) -> Iterator[Object]:
-        """Yield one object per namespace, as a controller would create them. Skip terminating namespaces."""
+        """Yield an object of the given ``kind`` and ``name`` for each namespace that is not terminating.
+
+        Kubernetes creates such objects automatically, for example the ``default`` ServiceAccount.
+        """
         for namespace in self._kube.store.list("Namespace"):
             if "deletionTimestamp" not in (meta := namespace["metadata"]):
                 metadata = self._build_metadata(
@@ -113,7 +119,8 @@ class DerivedObjects:
         for node in self._kube.nodes.values():
             meta = self._build_metadata("Lease", node.name, 0.0) | {"namespace": "kube-node-lease"}
             renewed = self._kube.now() // 10 * 10
-            if not node.alive:  # The last renewal was 40 s before the node stopped being Ready.
+            # A node is marked NotReady 40 s after its last renewal, so derive the renewal time from that.
+            if not node.alive:
                 renewed = max(parse_timestamp(node.item["status"]["conditions"][-1]["lastTransitionTime"]) - 40.0, 0.0)
             when = self._clock.stamp(renewed).replace("Z", ".000000Z")
             spec = {"holderIdentity": node.name, "leaseDurationSeconds": 40, "renewTime": when}

@@ -1,4 +1,4 @@
-"""Convert the trace of the simulated Kubernetes to the Event objects that controllers and kubelets would create."""
+"""Convert the simulated cluster's event log to the Event objects that controllers and kubelets would create."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class EventDetails(NamedTuple):
 
 
 class Events:
-    """The Events for the trace of ``cluster``. As in Kubernetes, a repeated event increments ``count``."""
+    """The Event objects for the event log of ``cluster``. As in Kubernetes, a repeated event increments ``count``."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -32,7 +32,7 @@ class Events:
         self._events: dict[EventDetails, Object] = {}
 
     def objects(self) -> list[Object]:
-        """Process new trace entries and return the current Events, oldest first."""
+        """Process the new entries of the cluster's event log, and return the current Events, oldest first."""
         for event in self._cluster.events[self._trace_offset :]:
             details = self._to_event_details(event)
             if details is not None:

@@ -25,10 +25,12 @@ _TIMESTAMP_FIELDS = (
     *("completionTime", "lastTransitionTime", "lastUpdateTime", "startTime", "startedAt", "time"),
 )
 _KINDS_WITH_HISTORY = (resources.REPLICASETS, resources.CONTROLLER_REVISIONS)
-"""Resources that store earlier workload templates. They are regenerated after every change, so no revision is missed.
-"""
+"""Resources that store earlier pod templates. They are regenerated after every change, so no revision is missed."""
 _MICROSECOND_TIMESTAMP_LENGTH = len("2026-01-01T00:00:00.000000Z")
-"""The length of a timestamp from the cluster's clock, which distinguishes it from timestamps that clients write."""
+"""The length of a timestamp in simulated time, which has microseconds.
+
+Clients write timestamps in whole seconds. Those are already in wall-clock time and must not be converted.
+"""
 
 
 class LabObjects:
@@ -101,12 +103,15 @@ class LabObjects:
     # -- reads --------------------------------------------------------------------------------------------------------
 
     def refresh(self, only: Collection[Resource] = ()) -> None:
-        """Update the derived objects and notify watches of changes. ``only`` limits which kinds are regenerated."""
+        """Regenerate the derived objects, such as ReplicaSets and Events, and notify watches of changes.
+
+        If ``only`` is not empty, regenerate only the objects of those resources.
+        """
         for resource, make in self._generators.items():
             if only and all(selected.kind != resource.kind for selected in only):
                 continue
-            # Store only objects that changed since the last refresh, because clients may also write objects of these
-            # kinds.
+            # Store only the generated objects that changed since the last refresh. Storing all of them would overwrite
+            # what clients have written to these objects.
             previous, current = self._generated[resource], {key_of(item): item for item in make()}
             self._generated[resource] = current
             for key, item in current.items():
@@ -139,7 +144,8 @@ class LabObjects:
     def _notify_watches(self) -> None:
         """Wake all tasks that are waiting for changes."""
         self.changed.set()
-        self.changed = asyncio.Event()  # The old event stays set for tasks that are about to wait on it.
+        # Replace the event instead of clearing it, so that a task that is about to wait on the old one still wakes up.
+        self.changed = asyncio.Event()
 
     def delay_watches(self, seconds: float) -> None:
         """Delay all watch events for ``seconds``, like an API server whose watch cache lags behind etcd."""

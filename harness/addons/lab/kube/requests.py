@@ -48,7 +48,9 @@ SELECTABLE_FIELDS = {
     "Secret": ("type",),
     "Service": ("spec.clusterIP", "spec.type"),
 }
-"""The selectable fields of each kind, in addition to name and namespace (Kubernetes documentation, "Field Selectors").
+"""The fields that a field selector may use, by kind, in addition to the name and namespace.
+
+See "Field Selectors" in the Kubernetes documentation.
 """
 ALLOWED_OPTION_VALUES = {
     "dryRun": ["All"],
@@ -428,7 +430,7 @@ class RequestHandlers:
             _check_preconditions(resource, item, _nested_object(options, "preconditions"))
             if self.exists(
                 RequestTarget(resource, *key_of(item)[1:], "")
-            ):  # It may have been deleted with an earlier item.
+            ):  # Deleting an earlier item may have deleted this one through garbage collection.
                 items[number] = self._objects.delete(
                     resource, *key_of(item)[1:], evicts=evicts, policy=policy, **delete_options
                 )
@@ -507,7 +509,7 @@ class RequestHandlers:
             }
         deadline = asyncio.get_running_loop().time() + float(options.query.get("timeoutSeconds") or WATCH_TIMEOUT)
         while (remaining := deadline - asyncio.get_running_loop().time()) > 0:
-            # More changes may arrive while these are sent.
+            # Loop, because more changes may arrive while the events are being sent.
             while not self._objects.watches_delayed and (new := self._objects.changes_since(version)):
                 for change in new:
                     version = change.version
@@ -554,9 +556,9 @@ def _is_targeted(request_target: RequestTarget, key: ObjectKey) -> bool:
 
 
 def _nested_object(body: Object, name: str) -> Object:
-    """Return a nested object from a body that has no schema validation, or {} if it is absent.
+    """Return the JSON object in the field ``name`` of the request body ``body``, or {} if the field is absent.
 
-    Raise :class:`Refusal` if the value is not an object.
+    Raise :class:`Refusal` if the value is not an object. This check is for bodies that no schema has validated.
     """
     value = body.get(name) or {}
     if not isinstance(value, dict):

@@ -65,7 +65,10 @@ _NAME_FORMATS_BY_KIND = {
 
 @cache
 def load_schemas(release: Release = NEWEST_RELEASE) -> Mapping[str, Mapping[str, Any]]:
-    """Return the schemas of ``release``. If it was not recorded, use the next recorded release, or else the newest."""
+    """Return the schemas of the Kubernetes release ``release``.
+
+    If the package has no schemas for that release, use those of the next newer release, or else the newest ones.
+    """
     schemas: Object = json.loads(files(__package__).joinpath("schemas.json").read_bytes())
     older = (
         json.loads(files(__package__).joinpath("older_schemas.json").read_bytes()) if release < NEWEST_RELEASE else {}
@@ -199,7 +202,7 @@ class _Validator:
                     f'{at}: Invalid value: "{actual}": {at} in body must be of type {types[0]}: "{actual}"'
                 )
             return value
-        if is_go:  # Some Go types are serialized as strings.
+        if is_go:  # Check the Go types that are serialized as strings, such as timestamps and quantities.
             pattern, why = _STRING_FORMATS.get(schema.get("name", "")) or _STRING_FORMATS.get(
                 schema.get("format", ""), ("", "")
             )
@@ -243,7 +246,7 @@ class _Validator:
                 result[key] = None
             elif part is not None:
                 empty = ("enum", "default") if part == "" else ("items", "additionalProperties") * (part in ([], {}))
-                # Otherwise Go treats the empty value as unset.
+                # Drop an empty value of a built-in type where Go treats it as unset, so that the default applies.
                 if self.is_custom or key not in properties or field_schema.keys().isdisjoint(empty):
                     result[key] = self.validate_value(field_schema, part, prefix + key, old.get(key, _ABSENT))
         for key, field_schema in properties.items():
@@ -275,7 +278,8 @@ class _Validator:
             yield f"Unsupported value: {rules.format_value(value)}: supported values: {supported}"
         for keyword in _LIMIT_CHECKS.keys() & schema.keys():
             kind, check, requirement = _LIMIT_CHECKS[keyword]
-            with suppress(re.error):  # Go supports character classes that Python does not.
+            # Skip a pattern that Python cannot compile, because Go supports more character classes.
+            with suppress(re.error):
                 if isinstance(value, kind) and not check(value, schema[keyword]):
                     subject = f"{at} in body should" if self.is_custom else "must"
                     yield f"Invalid value: {rules.format_value(value)}: {subject} {requirement.format(schema[keyword])}"

@@ -12,7 +12,7 @@ from fake_kube.objects import Object, Phase, uid
 from harness.cluster import CENTRAL
 
 SERVICE_PORTS = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
-"""Kube-OVN's Services and their ports. Each selects the pod with the label SERVICE-leader."""
+"""Kube-OVN's Services and their ports. Each selects the pod with its leader label, such as ``ovn-nb-leader``."""
 SERVICE_CIDR = ip_network("10.96.0.0/16")
 
 

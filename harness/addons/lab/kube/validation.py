@@ -80,9 +80,7 @@ def format_value(value: Any) -> str:
 
 
 def check_format(format_name: str, value: Any) -> str:
-    """Check a value against a format in :data:`STRING_FORMATS`. Return the error message, or "" if the value is
-    valid.
-    """
+    """Check ``value`` against a format in :data:`STRING_FORMATS`. Return the error message, or "" if it is valid."""
     pattern, why = STRING_FORMATS[format_name]
     return "" if re.fullmatch(pattern, str(value)) else f"Invalid value: {format_value(value)}: {why}"
 

@@ -19,14 +19,15 @@ INITIAL_CLUSTER_AGE_SECONDS = 3600.0
 """The age of the cluster at the start of a session, in simulated seconds."""
 
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-"""The labels of control plane nodes. kubeadm sets only one of them before Kubernetes 1.20 and after 1.23."""
+"""Both labels of control plane nodes. kubeadm sets only ``master`` before 1.20, and only ``control-plane`` from 1.24.
+"""
 
 READY_TIMEOUT = 60.0
 """The timeout for the pods to become Ready, in simulated seconds."""
 
 
 def prepare(cluster: LabCluster, age: float = INITIAL_CLUSTER_AGE_SECONDS) -> None:
-    """Install Kube-OVN's other objects, and label the members' nodes as control plane nodes.
+    """Create Kube-OVN's auxiliary workloads, and label the members' nodes as control plane nodes.
 
     A simulated cluster then runs for ``age`` simulated seconds. That would take too long with real servers, so for
     those only wait until the pods are Ready.

@@ -30,8 +30,9 @@ class NotRunning(Exception):
 class Containers:
     """The shells and files of all nodes and containers. A container's own files are lost when it restarts.
 
-    ``unknown`` records unsupported requests. For each, it maps the script commands that caused it, as returned by
-    ``called``, to the simulated time of the first occurrence.
+    ``unknown`` records the requests that the lab does not support. It maps the description of each request to the
+    script commands that sent it, each with the simulated time of its first call. The callback ``called`` returns the
+    script command that is currently running.
     """
 
     def __init__(

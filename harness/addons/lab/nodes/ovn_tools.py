@@ -35,10 +35,13 @@ RESPONSE_POLL_INTERVAL = 0.1
 """The polling interval while waiting for a response, in simulated seconds."""
 
 EXTERNAL_IDS = "external_ids "
-"""The prefix of the rows that represent the external_ids column of NB_Global and SB_Global."""
+"""The prefix of the simulated rows that hold the external_ids column of NB_Global or SB_Global."""
 
 CLUSTER_STATE_RESET_ARGUMENTS = ["-t", "ovn-controller", "sb-cluster-state-reset"]
-"""The command that resets ovn-controller after a recovery. It has no effect here, because no sb state is cached."""
+"""The ovn-appctl arguments that reset ovn-controller after a recovery.
+
+The lab runs no ovn-controller and ignores them.
+"""
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
@@ -177,7 +180,10 @@ class OvnTools:
         return 0
 
     def _handle_other_target(self, call: ProgramCall, target: str, args: list[str]) -> int | None:
-        """Handle a target other than a cluster server and return the exit code. Return None if it was not handled."""
+        """Handle an appctl command for a target other than the nb or sb server, and return its exit code.
+
+        Such targets are ovn-northd, ovn-controller and manually started servers. Return None for any other target.
+        """
         if posixpath.basename(target).startswith("ovn-northd"):
             if args != ["status"]:
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(args)}: not supported by the lab")
@@ -415,5 +421,5 @@ def _create_file(call: ProgramCall, path: str, content: FileContent) -> None:
 
 
 def _chassis_query(args: list[str], host: str, address: str) -> list[str]:
-    """Return the ``find`` arguments that match a host's chassis in the table named by ``args``."""
+    """Return the ``ovn-sbctl find`` arguments that would select the chassis of ``host`` in the table ``args[0]``."""
     return [args[0], f"ip={address}" if args[:1] == ["Encap"] else f"hostname={host}"] if args else []

@@ -46,9 +46,7 @@ def system_programs(cluster: LabCluster, node: str) -> dict[str, ShellProgram]:
         return 0
 
     def power(*, back: bool) -> int:
-        """Power off the machine immediately. If ``back`` is set, power it on again after :data:`REBOOT_DURATION`
-        seconds.
-        """
+        """Power off the machine immediately. If ``back`` is set, power it on after :data:`REBOOT_DURATION` seconds."""
         if back:
             cluster.arm(FaultPlan((TimedFault(REBOOT_DURATION, Fault(FaultKind.NODE_UP, (node,))),)))
         cluster.inject(Fault(FaultKind.NODE_DOWN, (node,)))
@@ -102,7 +100,7 @@ async def _run_helm(cluster: LabCluster, call: ProgramCall) -> int:
     if "upgrade" not in call.words or "ovn" not in text or re.search(r"(?i)\b(images?|tag)\b", text):
         raise Unknown(f"helm {text}: the lab supports only upgrades of the Kube-OVN chart that keep the image")
     master_nodes = [("", ""), *re.findall(r"MASTER_NODES=(\{.*?\}|(?:\\,|[^\s,])*)(,[^\s=,]+(?![^\s,]))?", text)][-1]
-    if master_nodes[1]:  # helm, pkg/strvals/parser.go
+    if master_nodes[1]:  # Helm treats the text after an unescaped comma as another key (pkg/strvals/parser.go).
         return call.fail(f'failed parsing --set data: key "{master_nodes[1][1:]}" has no value')
     UpgradeChart(split_list(master_nodes[0].strip("{}").replace("\\,", ","))).act(cluster, cluster.view())
     return 0

@@ -140,7 +140,7 @@ class Sandbox:
 
 
 def idle_schedule_count(sandboxes: Sequence[Sandbox]) -> int | None:
-    """Return the total scheduling count of the sandboxes' threads if all are idle, and None otherwise.
+    """Return how often the kernel has scheduled the sandboxes' threads in total, or None if any thread is running.
 
     If two calls return the same number, no thread ran between them.
     """
@@ -150,7 +150,7 @@ def idle_schedule_count(sandboxes: Sequence[Sandbox]) -> int | None:
             return None
         processes = [str(sandbox.process.pid)]
         sandbox.kubectl_pids.clear()
-        for process in processes:  # The list grows during iteration.
+        for process in processes:  # Walk the process tree: child processes are appended to the list during the loop.
             try:
                 for thread in os.listdir(f"/proc/{process}/task"):
                     task_path = f"/proc/{process}/task/{thread}"

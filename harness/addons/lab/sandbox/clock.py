@@ -26,7 +26,7 @@ kubectl checks every 0.1 s of wall-clock time whether its cache has synced (clie
 """
 
 SETTLE_TIMEOUT = 3.0
-"""The maximum wait in seconds for a client to settle after a request, because some clients are never idle for long."""
+"""The maximum wait in seconds for a client to become idle after a request. Some clients are never idle for long."""
 
 IDLE_CHECKS = 3
 """The number of consecutive checks that must find the script idle before simulated time advances."""
@@ -38,23 +38,24 @@ MAX_ADVANCE = 60.0
 """The maximum advance before checking whether the script is still waiting, in simulated seconds."""
 
 ASSUME_SLEEP_AFTER = 0.3
-"""The idle time in seconds after which a script with no known wait is assumed to be sleeping by other means."""
+"""The idle time in seconds after which simulated time advances although the script has not requested a wait.
+
+The script is then assumed to sleep in a way that the lab does not intercept.
+"""
 
 
 class SandboxClock(ScriptClock):
     """A clock that advances simulated time when the sandboxed script is idle.
 
     Attributes:
-        rests: Returns None if the script is running, or a number that stays the same while it is idle.
-        connected: Returns whether a client is connected.
-        watched: Returns whether a client needs to see every change.
-        version: Returns a number that changes when an object changes.
+        idle_marker: Returns None if the script is running, or a number that stays the same while it is idle.
+        connected: Returns whether a client is connected to the API server.
+        watched: Returns whether a client has an open watch, and so needs to see every change.
+        version: Returns a number that changes when a watched object changes.
     """
 
     def __init__(self, cluster: SimulatedExecutor, *, in_turn: bool = False) -> None:
-        """Create the clock. With ``round_robin``, concurrent requests are handled one by one in a deterministic
-        order.
-        """
+        """Create the clock. With ``in_turn``, concurrent requests are handled one by one in a deterministic order."""
         super().__init__(cluster)
         self.idle_marker: Callable[[], int | None] = lambda: None
         self.connected: Callable[[], bool] = lambda: False

@@ -42,14 +42,21 @@ _OTHER_VERBS = (
 _IDLE_POD_PATTERN = re.compile(
     r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)"
 )
-"""A ``run`` or ``debug`` command whose pod changes nothing by itself. The lab does not run the pod's command."""
+"""Matches a ``kubectl run`` or ``debug`` whose pod only idles.
+
+The lab allows these, as it never runs a pod's command.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class UnsupportedCommand:
-    """A command of a program that the lab does not support. ``line`` is 0 if it is unknown.
+    """A command of a program that the lab does not support.
 
-    ``changes`` is true if it would have changed the cluster, and ``decides`` if the program may depend on its result.
+    Attributes:
+        what: A description of the command.
+        line: The command's line number, or 0 if it is unknown.
+        changes: Whether the command would have changed the cluster.
+        decides: Whether the program may depend on the command's output or exit code.
     """
 
     what: str
@@ -61,7 +68,10 @@ class UnsupportedCommand:
 
 
 def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> str:
-    """Return why ``kubectl WORDS`` cannot work in a lab with the ``resources`` resources, or "" if it may work."""
+    """Return why kubectl with the arguments ``argv`` cannot work in the lab, or "" if it may work.
+
+    ``resources`` are the resource types that the lab serves.
+    """
     verb, operand, *_ = [*(part for part in kubectl.parse_kubectl_arguments(argv) if isinstance(part, str)), "", ""]
     is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(argv)) is not None
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS) and not is_idle:

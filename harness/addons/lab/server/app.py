@@ -69,8 +69,9 @@ SHELL_COMMANDS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
 class ApiServer(ChangeLog):
-    """An API server for ``cluster``. Until it is closed, other code may access the cluster only through
-    :meth:`call_between_requests`.
+    """An API server for ``cluster``.
+
+    Until it is closed, other code may access the cluster only through :meth:`call_between_requests`.
     """
 
     def __init__(self, cluster: LabCluster, speed: float = 1.0, times: LabClock | None = None) -> None:
@@ -181,7 +182,7 @@ class ApiServer(ChangeLog):
             verb, number, *lines = (await reader.readline()).decode().split()
             if verb in ("kubectl", "call", "lacking"):
                 args = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
-                if lines != ["ko"]:  # Do not record the plugin's internal calls.
+                if lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
             if verb == "lacking":
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
@@ -299,14 +300,16 @@ class ApiServer(ChangeLog):
             headers = request.headers
             impersonation = headers.get("Impersonate-User", ""), headers.getall("Impersonate-Group", [])
             request[_USER_KEY] = self.access.authenticate(headers.get("Authorization", ""), *impersonation)
-            is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)  # Clients discover all groups concurrently.
+            # Clients request the discovery data of all API groups concurrently, so these requests take no simulated
+            # time.
+            is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)
             await self.clock.wait_for_turn(f"{request.method} {request.path_qs}", takes_time=not is_group)
             response = await handler(request)
             self._notify_change(request)
             if self.clock.is_sequential and not response.prepared:
                 response.headers["Date"] = formatdate(
                     self.clock.now(), usegmt=True
-                )  # Clients set their clocks from it.
+                )  # Some clients set their clocks from this header.
             return response
         except ConnectionResetError:  # Drop the connection to simulate a lost response.
             if request.transport is not None:
@@ -369,11 +372,11 @@ class ApiServer(ChangeLog):
         if request_target.part == "exec" and self.cluster.spec.versions.kubernetes >= (
             1,
             35,
-        ):  # WebSockets too (KEP-4006).
+        ):  # From 1.35, an exec over a WebSocket (a GET request) also needs the create permission (KEP-4006).
             self.access.check(request[_USER_KEY], attributes._replace(verb="create"))
         if (
             request_target.namespace == NODE_SHELL_NAMESPACE and request_target.name and not request_target.part
-        ):  # kubectl gets the pod before an exec.
+        ):  # kubectl gets the pod before an exec, so return a fake pod that represents the node.
             pod = {
                 "apiVersion": "v1",
                 "kind": "Pod",
@@ -588,7 +591,8 @@ async def _decode_request_body(request: web.Request) -> Any:
             raise Refusal(
                 415, "UnsupportedMediaType", f"the lab cannot decode the protobuf body ({error}); send JSON instead"
             ) from None
-    if text and not re.search("json|yaml|octet-stream", request.content_type):  # octet-stream: no type was given.
+    # aiohttp reports octet-stream if the request has no Content-Type.
+    if text and not re.search("json|yaml|octet-stream", request.content_type):
         raise Refusal(
             415, "UnsupportedMediaType", "the body of the request was in an unknown format: send JSON or YAML"
         )

@@ -1,4 +1,4 @@
-"""An event loop that holds the cluster's guard while it runs callbacks, and releases it while it waits for I/O.
+"""An event loop that holds the cluster's lock while it runs callbacks, and releases it while it waits for I/O.
 
 This gives the API server a consistent view of the simulated objects, although other threads change them.
 """
@@ -34,7 +34,10 @@ class _Selector(selectors.DefaultSelector):
 
 
 def guarded_loop(guard: LockFactory) -> asyncio.AbstractEventLoop:
-    """Create an event loop that holds ``guard``. The loop must run on a single thread."""
+    """Create an event loop that holds the lock from ``guard`` except while it waits for I/O.
+
+    The loop must run on a single thread.
+    """
     # asyncio logs a warning for every write to a disconnected client, such as one that was killed during a watch.
     logging.getLogger("asyncio").setLevel(logging.ERROR)
     return asyncio.SelectorEventLoop(_Selector(guard))

@@ -20,7 +20,7 @@ PROTOBUF_MAGIC = b"k8s\0"
 
 @cache
 def load_message_definitions() -> dict[str, FieldsByNumber]:
-    """Load ``load_message_definitions.txt``, which maps the field numbers of each message to their names and types."""
+    """Load ``messages.txt``, which maps the field numbers of each protobuf message to their names and types."""
     by_name = {}
     text = resources.files("harness.addons.lab.server").joinpath("messages.txt").read_text(encoding="utf-8")
     for line in text.splitlines():
@@ -32,9 +32,7 @@ def load_message_definitions() -> dict[str, FieldsByNumber]:
 
 
 def read(body: bytes) -> Object:
-    """Decode a request body. Raise ValueError if its kind is not in ``load_message_definitions.txt`` or the body is
-    malformed.
-    """
+    """Decode a request body. Raise ValueError if it is malformed or its kind is not in ``messages.txt``."""
     outer = dict(_decode_fields(body.removeprefix(PROTOBUF_MAGIC)))
     type_meta = {
         number: str(value, "utf-8") for number, value in _decode_fields(outer.get(1, b"")) if isinstance(value, bytes)

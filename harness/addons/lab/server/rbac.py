@@ -134,7 +134,7 @@ class AccessControl:
         if role is None:
             return None
         roles = [role]
-        for current in roles:  # The list grows during iteration.
+        for current in roles:  # Aggregation is transitive: selected roles are appended to the list during the loop.
             for selector in (current.get("aggregationRule") or {}).get("clusterRoleSelectors") or ():
                 selected = (other for other in self._store.list(kind) if selectors.selector_matches(selector, other))
                 roles += [other for other in selected if other not in roles]

@@ -233,7 +233,7 @@ async def find(call: ProgramCall) -> int:
             raise Unknown(f"find {word}: not supported by the lab")
     matches = [path for top in start or ["."] for path in _walk_directory(call, top, 0, filters)]
     if exec_args and runs_per_file:
-        for path in matches:  # In this form, a failing command does not change the exit code of find.
+        for path in matches:  # With `-exec ... ;`, a failing command does not change the exit code of find.
             await call.shell.call([word.replace("{}", path) for word in exec_args], call.streams)
         return 0
     if exec_args:

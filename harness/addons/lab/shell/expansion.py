@@ -145,9 +145,7 @@ class WordExpander:
         return result or _QUOTES * (b"@" not in data)
 
     async def expand_text(self, text: str) -> str:
-        """Apply :meth:`expand_marked` to text that has no syntax node, such as a pattern or the word in
-        ``${x:-word}``.
-        """
+        """Apply :meth:`expand_marked` to text without a syntax node, such as the word in ``${x:-word}``."""
         result = ""
         for part in re.findall(r"""'[^']*'|"(?:\\.|[^"\\])*"|\$\((?:[^()]|\([^()]*\))*\)|\$\{(?:[^{}]|\{[^{}]*\})*\}|"""
                                r"""\$'[^']*'|\$[\w#?@*]\w*|\\.|[\s\S]""", text):  # fmt: skip
@@ -211,7 +209,8 @@ class WordExpander:
     async def _apply_operator(self, values: list[str], operator: str, operand: str, first: int | None) -> list[str]:
         """Apply an operator such as ``${X%end}``, ``${X/old/new}`` or ``${X:0:4}``.
 
-        ``first`` is the index of a list's first value, or None for a scalar.
+        ``first`` is the index that Bash gives to the first of ``values``: 1 for ``$@``, 0 for an array, and None for a
+        scalar.
         """
         if operator == ":":
             start, _, length = operand.partition(":")

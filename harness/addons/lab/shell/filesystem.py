@@ -19,7 +19,7 @@ from harness.cluster.backup_file import as_standalone
 from harness.executors.sim.machine import SimulatedMachine
 
 SavedHeader = tuple[str, str]
-"""A saved Raft header: the cluster ID and the server ID."""
+"""The copy of a database's Raft header that the start script saves, reduced to the cluster ID and the server ID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,10 @@ class MachineTree(FileTree):
         self.make_folder(directory)
 
     def _databases_at(self, path: str) -> tuple[Database | None, Database | None]:
-        """Return the database whose file is ``path`` and the database whose saved header is ``path``, or None."""
+        """Identify ``path`` as a database file or as a saved Raft header.
+
+        Return (database, None) for a database file, (None, database) for a header, and (None, None) for any other path.
+        """
         folder, name = posixpath.split(path)
         databases = DATABASES if folder == self._directory else ()
         header = next((db for db in databases if name == db.header), None)
@@ -146,7 +149,11 @@ class MachineTree(FileTree):
         return super().read(path) if super().is_file(path) else b""
 
     def write(self, path: str, content: FileContent) -> None:
-        """Write a file. Raise :class:`NotSimulated` for invalid content at the path of a database or saved header."""
+        """Write a file.
+
+        Raise :class:`NotSimulated` if ``path`` is a database file or a saved Raft header and ``content`` is not valid
+        for it.
+        """
         database, header = self._databases_at(path)
         if database is None and header is None:
             super().write(path, content)
@@ -314,7 +321,11 @@ class ProcessFiles:
         return posixpath.join(self.absolute(target), posixpath.basename(self.absolute(source)))
 
     def copy(self, source: str, target: str, *, moves: bool = False) -> None:
-        """Copy recursively. With ``moves``, databases are not cloned, so their servers keep them open."""
+        """Copy a file or directory recursively.
+
+        Set ``moves`` if the copy is part of a move. A simulated database file is then not cloned, so a server that has
+        it open keeps using it.
+        """
         target = self._destination(source, target)
         if self.is_folder(source):
             names = self.names(source)

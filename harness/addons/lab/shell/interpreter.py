@@ -27,16 +27,21 @@ OutputWriter = Callable[[bytes], None]
 MAX_LOOP_ITERATIONS = 10_000
 """The maximum number of iterations of a loop."""
 WORK_BUDGET, STEP_COST, MAX_CALL_DEPTH = 64_000_000, 200, 40
-"""A script's work budget in characters, the cost of each step, and the approximate limit on function call depth."""
+"""Limits that stop a runaway script.
+
+Each step uses up ``STEP_COST`` of the ``WORK_BUDGET``, plus the number of characters that it produces.
+``MAX_CALL_DEPTH`` is the approximate limit on nested function calls.
+"""
 
 
 class Endless(Unknown):
-    """A script has exceeded the loop iteration limit or its :data:`WORK_BUDGET` budget."""
+    """A script has exceeded :data:`MAX_LOOP_ITERATIONS` or :data:`WORK_BUDGET`, so it probably never ends."""
 
 
 class TooLong(Endless):
-    """A value is longer than :data:`MAX_VALUE_LENGTH`. The script may be correct, but its further behavior is
-    unknown.
+    """A value is longer than :data:`MAX_VALUE_LENGTH`.
+
+    The script may be correct, but the interpreter cannot continue.
     """
 
 
@@ -131,16 +136,20 @@ class Frame(NamedTuple):
 class ShellHooks:
     """The state and hooks that a shell shares with all its subshells. Script runners override the methods.
 
-    ``paused`` and ``taken`` simulate SIGPIPE. ``paused`` is the amount of output that a program wrote before it paused,
-    and ``taken`` is the amount that the next program read before it exited. The pipe breaks if ``taken`` does not
-    exceed ``paused``.
+    ``paused`` and ``taken`` simulate SIGPIPE in a pipeline. ``paused`` is the number of bytes that the writer produced
+    before it paused. ``taken`` is the number of bytes that the reader consumed before it exited. If ``taken`` does not
+    exceed ``paused``, the reader exited during the pause, so the writer gets SIGPIPE.
     """
 
     def __init__(self) -> None:
         self.work, self.paused, self.taken = WORK_BUDGET, 0, MAX_VALUE_LENGTH
 
     def spend(self, size: int, length: int = 0) -> None:
-        """Charge a step that produces ``size`` characters to the budget, and check a value's ``length``."""
+        """Deduct a step that produces ``size`` characters from the work budget.
+
+        Raise :class:`TooLong` if ``size``, or the ``length`` of a value being built, exceeds :data:`MAX_VALUE_LENGTH`.
+        Raise :class:`Endless` if the budget is used up.
+        """
         self.work -= size + STEP_COST
         if max(size, length) > MAX_VALUE_LENGTH:
             raise TooLong(f"a value larger than {MAX_VALUE_LENGTH >> 10} KiB")
@@ -181,7 +190,7 @@ def _redirect_nodes(node: Node) -> list[Node]:
 
 
 def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
-    """Return the source text of each word, joining adjacent nodes because the grammar splits patterns."""
+    """Return the source text of each word. Adjacent nodes are joined, because the grammar splits a glob pattern."""
     texts, end = list[str](), -1
     for node in nodes:
         texts.append((texts.pop() if node.start_byte == end and node.is_named else "") + grammar.node_source(node))
@@ -191,8 +200,10 @@ def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
 
 @dataclass(slots=True)
 class Shell:
-    """A shell's state. ``programs`` holds the commands on the PATH, and ``record_unsupported`` records unsupported
-    features.
+    """A shell's state.
+
+    ``programs`` holds the commands on the PATH. ``record_unsupported`` is called for each unsupported feature that a
+    script uses. ``watcher`` holds the hooks that the shell shares with its subshells.
     """
 
     programs: Mapping[str, ShellProgram]
@@ -210,7 +221,6 @@ class Shell:
     associative_arrays: frozenset[str] = frozenset()
     """The names of associative arrays (``declare -A``)."""
     unexported_variables: frozenset[str] = frozenset()
-    """Variables that are not exported."""
     options: frozenset[str] = frozenset()
     traps: Mapping[str, str] = field(default_factory=dict)
     frames: tuple[Frame, ...] = ()
@@ -260,7 +270,7 @@ class Shell:
             return await self._run_statements([root] if root.type == "ERROR" else root.children, streams)
 
     def create_subshell(self) -> Shell:
-        """Create a subshell."""
+        """Return a copy of this shell whose variables, functions and working directory can change independently."""
         arrays = {name: dict(values) for name, values in self.arrays.items()}
         copies = {
             "variables": dict(self.variables),
@@ -348,7 +358,7 @@ class Shell:
 
     def _buffer_writer(self, buffer: bytearray) -> OutputWriter:
         def write(data: bytes) -> None:
-            # The output may be a whole database file.
+            # Count only a sixteenth of the size against the limits, because the output may be a whole database file.
             self.watcher.spend(len(data) // 16, (len(buffer) + len(data)) // 16)
             buffer.extend(data)
 

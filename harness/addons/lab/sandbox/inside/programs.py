@@ -53,9 +53,9 @@ def note(*words: str) -> None:
 
 
 def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
-    """Report a sandboxed script's next command and its line numbers.
+    """Report a sandboxed script's next command ``words`` and its call stack ``lines`` to the lab.
 
-    Pass ``how="lacking"`` to report that its program is not installed.
+    Pass ``how="lacking"`` to report that the command's program is not installed.
     """
     with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None) as lab:
         text = f"{how} {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)

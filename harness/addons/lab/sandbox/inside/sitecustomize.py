@@ -50,7 +50,10 @@ def sleep(seconds: float) -> None:
 
 
 def set_alarm(seconds: float) -> socket.socket:
-    """Set an alarm that fires slightly late, like a real one. subprocess polls until its timeout is exceeded."""
+    """Return a socket that becomes readable up to 1 ms after ``seconds`` of simulated time.
+
+    The delay matters because the subprocess module keeps polling until its timeout is exceeded, not just reached.
+    """
     timer: socket.socket = programs.alarm("sleep", math.floor(seconds * 1000 + 1) / 1000)
     return timer
 
@@ -111,7 +114,10 @@ def with_cluster_timeout(read: Callable[..., Any], not_yet: type[OSError]) -> Ca
 
 
 def retry_until(seconds: float, attempt: Callable[[], bool]) -> bool:
-    """Retry ``attempt`` and return whether it succeeds in time. An alarm cannot interrupt a wait for a lock."""
+    """Call ``attempt`` until it returns true, and return whether it did so within ``seconds`` of simulated time.
+
+    Locks and threads must be polled like this, because the lab's alarm socket cannot interrupt a wait for them.
+    """
     end, pause = now() + seconds, 0.001
     while not attempt():
         if (remaining := end - now()) < 0.001:
