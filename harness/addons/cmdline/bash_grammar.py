@@ -37,7 +37,8 @@ def _parser() -> Parser:
 @lru_cache(maxsize=256)  # Polling loops parse the same lines repeatedly.
 def parse(text: str) -> Tree:
     """Parse ``text``. Use :func:`decode_source` and :func:`node_source` to get the source text of the tree's nodes."""
-    text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)  # A bare here-document serves as a block comment.
+    # Scripts use a here-document without a command as a block comment. Add the no-op command so that it parses.
+    text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)
     script = re.sub(
         r"\$(?=\s)", _DOLLAR_PLACEHOLDER, re.sub(r"\b(fi|done|esac)[ \t](?=[ \t]*\})", r"\1;", text)
     ).encode()
@@ -49,7 +50,7 @@ def parse(text: str) -> Tree:
 
 
 def _find_missing_punctuation(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield the offsets and punctuation to insert so that assignments and pipelines end where Bash ends them."""
+    """Yield (offset, text) insertions that make the grammar end assignments and pipelines where Bash ends them."""
     nodes, inner = [root], set[int]()
     while nodes:
         node = nodes.pop()

@@ -28,7 +28,11 @@ _LOGS_SHORT_OPTIONS = {"f": "follow", "p": "previous"}
 
 
 class Option(NamedTuple):
-    """A parsed option. ``name`` is its long name, ``value`` is empty if it has none, and ``typed`` is its arguments."""
+    """A parsed option.
+
+    ``name`` is its long name, and ``value`` is "" if it has none. ``typed`` holds the command-line arguments from which
+    it was parsed, such as ``("-n", "kube-system")``.
+    """
 
     name: str
     value: str
@@ -49,7 +53,7 @@ def parse_kubectl_arguments(argv: Sequence[str]) -> Iterator[str | Option]:
             name, equals, value = word[2:].partition("=")
             yield _parse_option(name, equals + value, word, rest)
         elif word.startswith("-") and word != "-":
-            for at, letter in enumerate(word[1:], 1):  # -n NAME, -nNAME, -n=NAME and -it
+            for at, letter in enumerate(word[1:], 1):  # Handle -n NAME, -nNAME, -n=NAME and combined flags like -it.
                 name, value = (
                     (_SHORT_OPTIONS | _LOGS_SHORT_OPTIONS if "logs" in argv else _SHORT_OPTIONS).get(letter, letter),
                     word[at + 1 :],

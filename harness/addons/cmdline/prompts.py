@@ -42,7 +42,7 @@ MAX_COMMAND_LENGTH = 4000
 def parse_command_line(line: str) -> tuple[str, str] | None:
     """Return (command, host) if ``line`` is a command line or an empty prompt, or None if it is output."""
     if "<none>" in line and "kubectl" not in line:
-        return None  # Skip table rows quickly, because there may be thousands.
+        return None  # A row of a kubectl table. Skip the slow patterns, because there may be thousands of rows.
     line = line[:MAX_COMMAND_LENGTH]
     match = _KNOWN_COMMAND_LINE.fullmatch(line) or _OTHER_COMMAND_LINE.fullmatch(line)
     if match is not None:

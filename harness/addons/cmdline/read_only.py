@@ -26,17 +26,17 @@ _SIDE_EFFECT_PATTERN = re.compile(
     r"ip (?:.* )?(?:set|add|del|delete|flush|replace|change)\b|sed .*-i|"
     r"(?:chmod|gzip|tee|vim?|nano) .*(?:/ovn\b|/etc/kubernetes)"
 )
-"""A pattern for invocations of these programs that do have side effects."""
+"""Matches the invocations of otherwise harmless programs that change something, such as ``sed -i``."""
 _KUBECTL_PATTERNS = (
     r"(?:get(?! (?:pods?|po)\b)|describe|logs|top|version|cluster-info|api-resources|api-versions|explain|events)\b.*",
     r"(?:diff|plugin|auth can-i|rollout history|config \S+)\b.*",
     r"cp \S+:\S+ \S+",
     r"(?:.* )?--dry-run(?:=(?:client|server))?\b.*",
     r"wait (?!.*Ready=false).*--for[= ](?:delete|(?:condition=)?(?:Ready|Available|Initialized))\b.*",
-    r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # This only waits.
+    r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # Waiting for an unrelated workload.
     r"(?:scale|rollout restart) \S+[ /]kube-ovn-(?:monitor|pinger)\b.*",
-    r"taint (?:nodes?|no)\b.*",  # ovn-central's pods tolerate every taint
-    # A single unrelated pod, or a single ovs-ovn or kube-ovn pod.
+    r"taint (?:nodes?|no)\b.*",  # Taints have no effect, because ovn-central's pods tolerate all of them.
+    # Deleting a single pod of another application, or a single ovs-ovn or kube-ovn pod.
     r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",
     r"ko (?:[ns]bctl (?:show|list|get|find|l\w*-list)|vsctl \S+ (?:show|list|get|find)|(?:nb|sb) dbstatus)\b.*",
     r"ko (?:ofctl|dpctl|tcpdump|trace|diagnose|log|appctl \S+ vlog/list)\b.*",
