@@ -42,11 +42,17 @@ from harness.util.text_files import TextFiles
 DEFAULT_FAULT_RUNS = len(FAULT_DESCRIPTIONS)
 """The default for ``--runs``, the number of fault runs per event. It allows one run for each fault type."""
 IDLE_RUNS_PER_CPU = 12
-"""The number of concurrent runs per CPU for a controller that uses its own clock. Such runs are mostly idle."""
+"""The number of concurrent runs per CPU for a controller that is not written in Python.
+
+Such a controller cannot use simulated time, so its runs take place in real time and spend most of it waiting.
+"""
 MAX_CONCURRENT_SEARCH_RUNS = 4
-"""The maximum number of concurrent runs in the search for one cause."""
+"""The maximum number of concurrent runs in the search for the request that caused one failure."""
 MAX_REPEATS = 8
-"""The maximum number of repeated runs per search. Repeats help because the order of requests varies between runs."""
+"""The maximum number of extra runs after a bisection for a failure's cause has left several candidate requests.
+
+Extra runs help because a controller sends its requests in a different order in each run.
+"""
 MAX_TIMESTAMP_LAG = 5.0
 """The simulated seconds by which a request may be logged after a failure and still be suspected of causing it."""
 CONTEXT_REQUESTS = 3
@@ -54,11 +60,11 @@ CONTEXT_REQUESTS = 3
 MAX_OUTPUT_LINES, MAX_OUTPUT_LINE_LENGTH = 8, 600
 """The maximum number of output lines, and of characters per line, shown for a controller that crashes or hangs."""
 UNTRACEABLE_FAILURES = ("crashes", "restless", "hangs")
-"""The kinds of failure for which no causing request is searched.
+"""The kinds of failure for which ovnswap does not search for the request that caused them.
 
-``crashes`` and ``restless`` describe the controller and not the cluster. ``hangs`` is caused by a request that was
-never sent. The search terminates the controller early, which always leaves its finalizers in place, so it would wrongly
-blame the request that added them.
+``crashes`` and ``restless`` (never idle) describe the controller and not the cluster. ``hangs`` means that a Node's
+finalizers are never removed, so the cause is a request that was never sent. The search terminates the controller early,
+which always leaves the finalizers in place. It would therefore wrongly blame the request that added them.
 """
 
 RequestKey = tuple[str, int]
@@ -67,10 +73,14 @@ RequestKey = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class EventResults:
-    """The results of all runs for one event.
+    """The results of all runs for one machine event, such as a node reboot.
 
-    ``run_without_controller`` is the run without a controller. ``skipped_fault_runs`` counts the fault runs that did
-    not start in time or were killed. ``event_argument`` is the command-line argument that selects only this event.
+    Attributes:
+        run_without_controller: The baseline run, which shows what the event does by itself.
+        calm: The run with the controller and without faults.
+        hurt: The runs with the controller and one injected fault each.
+        skipped_fault_runs: The number of fault runs that did not start in time or were killed.
+        event_argument: The command-line argument that selects only this event.
     """
 
     name: str
@@ -84,7 +94,10 @@ class EventResults:
     event_argument: str = ""
 
     def attributed_failures(self, run: ControllerRun) -> list[ControllerFailure]:
-        """Return the failures of the run ``run`` that are absent or much shorter in the run without a controller."""
+        """Return the failures of ``run`` that the controller is responsible for.
+
+        A failure is excluded if it also occurs without the controller, unless it lasts much longer with it.
+        """
         return [
             failure
             for failure in run.reasons
@@ -126,12 +139,12 @@ def load_events(names: Sequence[str]) -> dict[str, MachineEvent]:
 
 @dataclass(frozen=True, slots=True)
 class CampaignSettings:
-    """The settings of a campaign.
+    """The settings of a controller test.
 
     Attributes:
         runs: The number of fault runs per event.
-        fault: A single fault to inject instead, as ``NAME@CHANGE``, or ``none``.
-        budget_seconds: The seconds after which no more fault runs or cause searches start.
+        fault: A single fault to inject instead of these runs, as ``NAME@CHANGE``, or ``none`` for no faults.
+        budget_seconds: The wall-clock seconds after which no more runs start, except for the fault-free ones.
         options: The command-line arguments that specify the controller and its cluster.
         log_directory: The directory for the controller's output from failed runs.
     """
@@ -258,7 +271,7 @@ def add_causes(
     stop: StopFlag,
     until: float = inf,
 ) -> list[EventResults]:
-    """Return the results ``results``, adding the request that caused each event's first failed run if it can be found.
+    """Return ``results``, with the request that caused each event's first failed run filled in if it can be found.
 
     The failed run is repeated several times, and the controller is terminated after a different request each time. A
     request is the cause if the failure occurs when the controller stops after it, but not when it stops before it.
@@ -299,8 +312,10 @@ def add_causes(
 class _CauseSearch:
     """A search for the controller request that causes the failure ``harm`` in the run ``ran``.
 
-    A controller may send its requests in a different order in each run, so a sequence number cannot identify the cause.
-    The cause is the one request that appears in every run with the failure and in no run without it.
+    The suspects are the requests that may affect a member (see :func:`select_suspect_changes`). The search repeats the
+    run, and stops the controller after a varying number of them. A controller may send its requests in a different
+    order in each run, so a sequence number cannot identify the cause. Instead, the cause is the one request that
+    appears in every run with the failure and in no run without it.
     """
 
     def __init__(self, ran: ControllerRun, harm: ControllerFailure) -> None:
@@ -311,7 +326,7 @@ class _CauseSearch:
             if not harm.at or change.at <= ran.event_started_at + harm.at + MAX_TIMESTAMP_LAG
         ]
         self._good, self._bad = 0, len(self._suspects) + 1
-        """The bisection bounds: the highest request limit that passed, and the lowest that failed."""
+        """The bisection bounds, as numbers of suspect requests: the highest that passed, the lowest that failed."""
         self._failing_runs, self._passing_runs = list[set[RequestKey]](), list[set[RequestKey]]()
         self._repeats = 0
 
@@ -323,11 +338,12 @@ class _CauseSearch:
         )
 
     def next_limits(self, count: int) -> list[int]:
-        """Return limits for up to ``count`` more runs, or an empty list if the search is finished.
+        """Choose where to stop the controller in up to ``count`` more runs. Return [] if the search is finished.
 
-        A limit is the number of suspect requests after which a run stops the controller. Try the highest limits first,
-        because the last requests are the most likely causes. Then bisect. Finally, repeat one limit while several
-        requests could still be the cause.
+        Each returned limit is a number of requests that may affect a member. The run stops the controller after that
+        many, to see whether the failure still occurs. The highest limits are tried first, because the last requests
+        before a failure are its most likely cause. The search then bisects between a limit that passed and one that
+        failed. If several requests could still be the cause after that, the highest passing limit is repeated.
         """
         if self._bad > len(self._suspects):
             return [*range(self._good + 1, self._bad)][-count:]
@@ -336,7 +352,10 @@ class _CauseSearch:
         return [self._good] * min(count, MAX_REPEATS - self._repeats) if len(self._candidates()) > 1 else []
 
     def record_result(self, request_limit: int, rerun: ControllerRun) -> None:
-        """Record the run ``rerun``, in which the controller was stopped after ``request_limit`` suspect requests."""
+        """Record the outcome of the run ``rerun``.
+
+        That run stopped the controller after ``request_limit`` requests that may affect a member.
+        """
         self._repeats += request_limit == self._good
         requests = set(_request_keys(select_suspect_changes(rerun.changes)))
         if requests and any(map(self._failure.is_same_failure, rerun.reasons)):
@@ -347,10 +366,10 @@ class _CauseSearch:
             self._good = max(self._good, request_limit) if request_limit < self._bad else self._good
 
     def _candidates(self) -> set[RequestKey]:
-        """Return the requests that appear in every failing run and in no passing run.
+        """Return the requests that may still be the cause: those in every failing run and in no passing run.
 
-        A passing run that contains all requests common to the failing runs is ignored, because timing alone must have
-        let it pass.
+        A passing run is ignored if it contains all the requests that the failing runs have in common. Such a run can
+        only have passed because of its timing.
         """
         needed = set.intersection(*self._failing_runs) if self._failing_runs else set()
         return needed.difference(*(requests for requests in self._passing_runs if not needed <= requests))

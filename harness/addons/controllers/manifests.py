@@ -21,8 +21,9 @@ CRD_KIND = "CustomResourceDefinition"
 
 @dataclass(frozen=True, slots=True)
 class ControllerPod:
-    """The settings of the controller's pod. If no role is bound, ``service_account`` is empty and access is
-    unrestricted.
+    """The settings of the controller's pod.
+
+    If the manifests bind no role to a ServiceAccount, ``service_account`` is "" and the controller has full access.
     """
 
     namespace: str
@@ -74,10 +75,11 @@ def select_lab_objects(
     """Return the objects to apply in two batches, and the names of the unsupported objects.
 
     The first batch has the CustomResourceDefinitions and namespaces, including namespaces that a chart expects Helm to
-    create. An object is unsupported if its kind is neither in ``kinds`` nor defined by the manifests.
+    create. The second has all other objects. An object is unsupported if its kind is neither in ``kinds`` nor defined
+    by the manifests.
 
-    A lab runs workloads only in ``namespace``. Other workloads are silently skipped, because the controller is started
-    by its command instead.
+    A lab runs workloads only in ``namespace``, so workloads in other namespaces are silently skipped. The controller
+    does not need its own Deployment, because ovnswap starts it as a local process.
     """
     supported: Collection[str] = kinds | {item["spec"]["names"]["kind"] for item in objects if item["kind"] == CRD_KIND}
     names = sorted({item["metadata"].get("namespace") or namespace for item in objects} - {namespace})
@@ -92,10 +94,11 @@ def select_lab_objects(
 
 
 def derive_controller_pod(objects: Sequence[Object], program: str, namespace: str) -> ControllerPod:
-    """Derive the settings of the pod that runs ``program`` from its manifests.
+    """Derive the settings of the pod that runs the executable ``program`` from the manifests ``objects``.
 
-    Prefer the container whose name or command matches the program, then the first with a bound ServiceAccount. If there
-    are no workloads, use the first bound ServiceAccount, or else just ``namespace``.
+    Use the container whose name or command matches ``program``. Otherwise, prefer a container whose ServiceAccount has
+    a role binding. If the manifests have no workloads, use the first ServiceAccount with a role binding. If there is
+    none either, only ``namespace`` is set.
     """
     subjects = (
         subject for item in objects if item["kind"] in ROLE_BINDING_KINDS for subject in item.get("subjects") or ()

@@ -52,37 +52,44 @@ The controller under test may start such a rollout by applying its own pod templ
 SETTLE_SECONDS = 600.0
 """The simulated seconds that the controller gets after the event, before the cluster is checked."""
 IDLE_WINDOW_SECONDS = 120.0
-"""The final seconds of :data:`SETTLE_SECONDS`, during which a controller that has finished makes no changes."""
+"""The length of the period at the end of a run in which the controller should be idle, in simulated seconds."""
 MAX_IDLE_CHANGES = 3
 """The maximum number of changes in the last :data:`IDLE_WINDOW_SECONDS` seconds for a controller to count as idle."""
 BACK_OFF = 10.0
 """The simulated seconds before an exited controller is restarted. The delay doubles each time, as in a kubelet."""
 MAX_EXITS = 4
-"""The number of exits that are tolerated before the run is aborted."""
+"""The number of times that the controller may exit and be restarted before the run is aborted."""
 MAX_LAB_LAG, LAG_WINDOW_SECONDS = 3.0, 30.0
-"""An exit is not counted as a crash if the lab fell more than ``MAX_LAB_LAG`` seconds behind in the last
-``LAG_WINDOW_SECONDS`` seconds.
+"""The limits for deciding that a slow lab, and not a bug, made the controller exit.
 
-With client-go's defaults, a leader exits if it cannot renew its Lease for 10 s (tools/leaderelection).
+An exit is not counted as a crash if the lab fell more than ``MAX_LAB_LAG`` seconds behind real time within the last
+``LAG_WINDOW_SECONDS`` seconds. A slow lab can make a controller exit: with client-go's defaults, a leader exits if it
+cannot renew its Lease for 10 s (tools/leaderelection).
 """
 PARTITION_SECONDS = 120.0
 """The simulated seconds for which the ``cut-off`` fault partitions a member."""
 MAX_REAL_TIME_OVERRUN = 600.0
 """The seconds by which a run's real time may exceed its simulated time."""
 POLL_SECONDS = 0.5
-"""The seconds between polls of a controller with its own clock, and of its cluster. Dozens may run concurrently."""
+"""The seconds between polls of the controller's process and of the lab, in a run that takes place in real time.
+
+The interval is long because dozens of such runs may be active concurrently.
+"""
 SERVICE_ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount"
 LIVENESS_PATHS = ("/leases", "/events")
 """URL fragments of requests that only report liveness or events. They do not count as changes."""
 UNRELATED_PATHS = ("/nodes/", "/namespaces/default/")
-"""URL fragments of changes that do not affect ovn-central. Faults are injected at these changes last."""
+"""URL fragments of changes that rarely affect ovn-central.
+
+Such changes have the lowest priority for fault injection.
+"""
 
 _MEMBER_REQUEST = re.compile(
     r"^exec |/(pods|nodes|poddisruptionbudgets)\b|/apps/.*/(ovn-central|ovs-ovn|kube-ovn-controller)\b"
 )
 """A pattern for requests that may change a member, its files, its pod, NODE_IPS or OVN_DB_IPS."""
 SAME_FAILURE_SECONDS = 60.0
-"""The maximum difference in simulated seconds at which matching failures in two runs count as the same."""
+"""The maximum difference in simulated seconds between the times of two runs' failures that count as the same."""
 WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
 PROTECTED_VARIABLES = ("HOME", "KUBECONFIG", "PATH")
 """The sandbox's environment variables that manifests cannot override."""
@@ -106,7 +113,7 @@ FAULT_DESCRIPTIONS = {
 }
 _TIME_PATTERN = re.compile(r"\d+(?::\d\d)+|\d+ s\b")
 GOLDEN_RATIO = (1 + math.sqrt(5)) / 2
-"""The golden ratio. The fractional parts of its multiples are evenly distributed."""
+"""The golden ratio, used to spread faults evenly over a run: the fractional parts of its multiples are well spaced."""
 SERVER_FAULTS = ("crash", "cut-off")
 """The faults that can cause quorum loss regardless of what the controller does."""
 
@@ -134,7 +141,7 @@ class Controller:
 
     @property
     def is_python(self) -> bool:
-        """Whether the controller is a Python program, which allows it to use the cluster's clock."""
+        """Whether the controller is a Python program. Only those can run in simulated time instead of real time."""
         if self.program.name.startswith("python"):
             return True
         with self.program.open("rb") as file:
@@ -179,8 +186,9 @@ class Controller:
 
 
 class ControllerFault(NamedTuple):
-    """A fault from :data:`FAULT_DESCRIPTIONS`, injected when the controller makes its ``number``-th change to the
-    cluster.
+    """A fault from :data:`FAULT_DESCRIPTIONS`, injected at the controller's ``number``-th change to the cluster.
+
+    ``what`` describes that change.
     """
 
     fault: str
@@ -195,12 +203,12 @@ class ControllerFailure(NamedTuple):
     """One reason why a run failed.
 
     Attributes:
-        end: The kind of failure, as one word.
+        end: The kind of failure: unsafe, stuck, hangs, crashes or restless.
         words: The description of the failure.
         last: The controller's last request before the failure.
-        seconds: The duration of a write outage.
-        at: The time of the outage, relative to the start of the event.
-        node: The Node whose deletion hangs.
+        seconds: The duration of the write outage, if the failure is one.
+        at: The start of that outage, in seconds after the start of the machine event.
+        node: The Node whose deletion hangs, if the kind is ``hangs``.
     """
 
     end: str
@@ -266,7 +274,8 @@ def enumerate_controller_faults(changes: Sequence[RecordedRequest]) -> list[Cont
         for turn in range(len(kinds))
         for at, change in enumerate(ordered)
     ]
-    second_instances = [hit for hit in faults if hit.fault == "second"]  # These runs are all equivalent, so keep one.
+    # A second instance runs for the whole test, so all such faults are equivalent. Keep only one.
+    second_instances = [hit for hit in faults if hit.fault == "second"]
     return [hit for hit in faults if hit.fault != "second" or hit is second_instances[0]]
 
 
@@ -296,12 +305,16 @@ class _ControllerProcesses:
         opened = sandbox.open_sandbox(self._lab.folder, arguments, self._options, self._output.fileno())
         box = self._stack.enter_context(opened)
         self._lab.start_sandbox(box)
-        if isinstance(self._lab.clock, SandboxClock):  # Programs other than kubectl use the cluster's clock.
+        # Only kubectl needs real time to settle after a request. A Python controller waits in simulated time.
+        if isinstance(self._lab.clock, SandboxClock):
             self._lab.clock.connected = lambda: any(other.kubectl_pids for other in self._lab.sandboxes)
         return box
 
     def restart_exited(self) -> None:
-        """Restart the instances that have exited, and record their exit codes unless lab lag explains the exit."""
+        """Restart the controller instances that have exited, and record their exit codes.
+
+        An exit is not recorded if the lab was lagging behind real time, because the lag may have caused it.
+        """
         now = time.monotonic()
         self._lags.append((now, now - self._lab.cluster.now()))
         while self._lags[0][0] < now - LAG_WINDOW_SECONDS:
@@ -365,10 +378,10 @@ def run_controller(
     stopped: Callable[[], bool] = lambda: False,
     until: int | None = None,
 ) -> ControllerRun:
-    """Run ``event`` in a new lab with ``controller``, or with no controller if it is None.
+    """Run the machine event ``event`` in a new lab with ``controller``, or with no controller if it is None.
 
-    If ``until`` is set, stop the controller permanently after that many :func:`select_suspect_changes`. Raise
-    :class:`BadInput` if the controller needs a sandbox and none is available.
+    If ``until`` is set, stop the controller permanently after that many requests that may affect a member (see
+    :func:`select_suspect_changes`). Raise :class:`BadInput` if the controller needs a sandbox and none is available.
     """
     started_at = time.monotonic()
     if controller is not None:
@@ -389,7 +402,8 @@ def run_controller(
         if running is not None:
             for _ in range(2 if fault is not None and fault.fault == "second" else 1):
                 running.start()
-        max_overrun = MAX_REAL_TIME_OVERRUN if driven else math.inf  # In real time, only machine load causes lag.
+        # A real-time run can overrun only because of machine load, which is not the controller's fault.
+        max_overrun = MAX_REAL_TIME_OVERRUN if driven else math.inf
         while (
             not (finished := is_finished())
             and time.monotonic() - started_at < lab.cluster.now() + max_overrun
@@ -463,8 +477,9 @@ def _find_failures(
 ) -> Iterator[ControllerFailure]:
     """Yield the reasons why the run failed, most severe first.
 
-    ``exit_codes`` holds the controller's exit codes, excluding the first exit in a run with a fault.
-    ``fault_free_until`` is the time until which neither the fault nor the event can explain an outage.
+    ``exit_codes`` holds the controller's exit codes, excluding the first exit in a run with a fault. Write outages
+    count only if they end before the time ``fault_free_until``. After that time, the injected fault or the machine
+    event can cause an outage regardless of what the controller does.
     """
     now, last = lab.cluster.now(), _describe_last_change(changes, math.inf)
     nodes = [node["metadata"] for node in lab.cluster.kube.store.list("Node")]
@@ -531,10 +546,11 @@ def _find_failures(
 def _schedule_event(
     lab: SandboxLab, event: MachineEvent, event_starts: list[float], changes: Sequence[RecordedRequest]
 ) -> Callable[[], bool]:
-    """Schedule the event, and return a function that reports whether the run is over.
+    """Schedule the machine event, and return a function that reports whether the run is over.
 
-    The event's start time is appended to ``event_starts``. The event waits for any rollout and for a pause in
-    ``changes``, because a controller with its own clock can take minutes to start on a busy machine.
+    The event's start time is appended to ``event_starts``. The event is delayed until any ovn-central rollout has
+    finished and the controller has stopped adding to ``changes``. This is necessary because a controller that runs in
+    real time can take minutes to start on a busy machine.
     """
     machines, kube, ends = lab.practice.infrastructure, lab.cluster.kube, list[float]()
     latest = kube.now() + WARM_UP_SECONDS + MAX_ROLLOUT_WAIT
@@ -557,7 +573,7 @@ def _schedule_event(
 
     lab.clock.tick_callbacks.append(schedule_end)
     lab.server.call_between_requests(lambda: kube.clock.call_later(WARM_UP_SECONDS, start_event))
-    return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # This is below the resolution of the lab's clocks.
+    return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # Allow for rounding errors in the lab's clocks.
 
 
 def _describe_last_change(changes: Sequence[RecordedRequest], until: float) -> str:
@@ -577,8 +593,8 @@ class _RequestTracker:
     """An API server hook that numbers the controller's requests, injects the fault and collects the changes.
 
     A request counts as a change if it updates an object's version or runs a command in a pod. Controllers routinely
-    reapply unchanged objects, which does not count. The controller is stopped after ``until``
-    :func:`select_suspect_changes`.
+    reapply unchanged objects, which does not count. If ``until`` is set, the controller is stopped after that many
+    changes that may affect a member (see :func:`select_suspect_changes`).
     """
 
     def __init__(
