@@ -3,10 +3,10 @@
 The order follows ovsdb-server's main loop. Each iteration accepts one pending connection, reads all connections in
 order, checks the timers, and only then detects closed connections.
 
-If the peer has closed a connection, the first send still succeeds and triggers a reset. The second send fails, and all
-unread data is lost. A server that was stopped while its leader sent heartbeats can therefore lose later messages. On
-OVS 3.1.0, entries after two heartbeats were lost, but entries after one were not. Entries after another entry were not
-lost either, because its acknowledgement waits for the disk.
+The resumed server may reply on a connection that the peer has closed meanwhile. The first reply still succeeds and
+triggers a reset. The second reply fails, and all unread data on that connection is lost. This was measured on OVS
+3.1.0: log entries queued behind two heartbeats were lost, but entries behind one heartbeat were not. Entries queued
+behind another entry were not lost either, because the reply to an entry is delayed until the disk has synced.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class Backlog:
         for at, item in inbox:
             if (
                 is_closed and at >= next_probe_us
-            ):  # The peer also sent an inactivity probe, and the reply uses up a send.
+            ):  # The peer would also have sent an inactivity probe by now. The reply to it counts as a send.
                 next_probe_us += probe_us
                 end.sends_left -= 1
             if item is None or not self._process.alive or (is_closed and end.sends_left < 0):

@@ -1,4 +1,4 @@
-"""Transactions from a server's own clients. Like ovsdb-server's triggers, they are retried until they commit."""
+"""Transactions from the clients of one server. As in ovsdb-server, each is retried until it commits."""
 
 from __future__ import annotations
 
@@ -69,7 +69,9 @@ class Transactions:
             if transaction.eid is not None or transaction.last_attempt_state == attempt_state:
                 continue
             if s.role is LEADER and s.applied_eid != s.log.eid():
-                return  # The log has an unapplied command, so the rest would fail the prerequisite check.
+                # The leader accepts a command only after it has applied the previous one, so the remaining ones must
+                # wait.
+                return
             self._serial += 1
             eid = f"{s.sid}/{now_us}.{self._serial}"
             status = server.execute(now_us // 1000, transaction.data, eid)

@@ -7,7 +7,7 @@ from heapq import heappop, heappush
 from typing import Any, TypeAlias
 
 ScheduledCallback: TypeAlias = tuple[int, int, Callable[[Any], object], Any]
-"""A tuple of time, sequence number, function and argument. A single argument makes the call as fast as possible."""
+"""A tuple of time, sequence number, function and argument. There is exactly one argument, because that is fastest."""
 
 
 class Timer:
@@ -57,7 +57,10 @@ class VirtualClock:
         heappush(self._heap, (at_us, number, fn, what))
 
     def step(self) -> bool:
-        """Run the next callback and return whether there was one. A cancelled timer counts, and advances the clock."""
+        """Run the next callback and return whether there was one.
+
+        A cancelled timer does nothing but advance the clock.
+        """
         if not self._heap:
             return False
         self.now, _, fn, argument = heappop(self._heap)

@@ -24,7 +24,11 @@ def execute(s: State, data: str, eid: str) -> str:
 
 
 def propose(s: State, data: str, eid: str, prereq: str | None, sid: str | None) -> str:
-    """Append the command to the log and return its status. ``prereq`` must be the ID of the log's last command."""
+    """Append a client command to the leader's log and return its status.
+
+    The command is rejected unless ``prereq`` is the ID of the last command in the log. ``eid`` is the new command's ID,
+    and ``sid`` is the server that forwarded it, or None for a local client.
+    """
     if prereq != s.log.eid():
         return BAD_PREREQ
     s.commands[eid] = PendingCommand(eid, s.log.end, s.now, sid)

@@ -1,8 +1,9 @@
 """A clustered database file: a header followed by the records that ovsdb-server appends.
 
-Unsynced records are in the page cache, so they survive a killed process but not a power loss. There are three disk
-faults. A forgetful disk acknowledges writes without storing them, so a power loss discards everything since the fault
-started. A full disk accepts no more records (:mod:`fake_raft.full_disk`). A slow disk adds ``slow_us`` to each sync.
+Unsynced records are in the page cache, so they survive a killed process but not a power loss. Three disk faults can be
+injected. A "forgetful" disk acknowledges writes without storing them, so a power loss discards everything since the
+fault started. A full disk accepts no more records (:mod:`fake_raft.full_disk`). A slow disk adds ``slow_us`` to each
+sync.
 """
 
 from __future__ import annotations
@@ -75,9 +76,9 @@ class Header:
 class Disk:
     """One database file. The first ``synced`` records survive a power loss. ``birth_us`` is the creation time.
 
-    Three counters show the effect of faults. ``unwritten`` counts records rejected by a full disk, and ``delayed``
-    counts syncs on a slow disk. ``forgotten`` counts records that a forgetful disk acknowledged and then lost with the
-    power.
+    Three counters show the effect of faults. ``unwritten`` counts the records that a full disk rejected. ``delayed``
+    counts the syncs on a slow disk. ``forgotten`` counts the records that were acknowledged without being stored (see
+    :meth:`set_forgetful`) and then lost in a power loss.
     """
 
     __slots__ = (
@@ -127,7 +128,7 @@ class Disk:
         return cls(Header(name, address, sid, cid, joining=True, remotes=tuple(remotes)), birth_us=birth_us)
 
     def clone(self) -> Disk:
-        """Return a copy of the current contents. Restoring it later simulates a stale file of the same server."""
+        """Return a copy of the current contents. Restoring the copy later simulates a server with an outdated file."""
         copy = Disk(self.header, list(self.records), self.birth_us)
         copy.synced = self.synced
         return copy
@@ -147,7 +148,7 @@ class Disk:
         self.last_stored_copy = self.clone() if forgets else None
 
     def lose_power(self) -> None:
-        """Discard the unsynced records, and everything that was written while the disk was forgetful."""
+        """Discard the unsynced records, and everything that was written since :meth:`set_forgetful` was enabled."""
         old = self.last_stored_copy
         if old is not None:
             self.forgotten += max(0, len(self.records) - old.synced)

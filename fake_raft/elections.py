@@ -10,7 +10,10 @@ from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NO_DEADLINE_MS, STABLE,
 
 
 def handle_timeout(s: State) -> None:
-    """Handle an election timeout. A leader checks its quorum, and a server without leadership starts an election."""
+    """Handle an election timeout.
+
+    A leader stays in its role if a quorum has replied since its last check. Otherwise, the server starts an election.
+    """
     if s.role is LEADER:
         if has_active_quorum(s):
             restart_quorum_check(s)
@@ -37,9 +40,9 @@ def restart_quorum_check(s: State) -> None:
 def start_election(s: State, *, pre_vote: bool, transfer: bool) -> None:
     """Become a candidate and request votes from all other members.
 
-    A server that is not in its own configuration never campaigns. A leaving server campaigns only in OVS releases with
-    ``patient_leave``. If a real server does not campaign, its timeout stays expired, which uses a full CPU core but has
-    no other effect.
+    A server that is not in its own configuration never campaigns. A leaving server campaigns only in newer OVS releases
+    (``Profile.patient_leave``). If a real server does not campaign, its timeout stays expired, which uses a full CPU
+    core but has no other effect.
     """
     if s.sid not in s.peers or (s.leaving and not s.profile.patient_leave):
         s.election_min = s.election_at = NO_DEADLINE_MS
@@ -150,10 +153,10 @@ def adopt_term(s: State, term: int) -> None:
 
 
 def should_suppress_vote(s: State, request: VoteRequest) -> bool:
-    """Return whether a vote request would disrupt a live leader.
+    """Return whether a vote request would disrupt a live leader, so that its term must not be adopted.
 
-    A leader always suppresses the request. A follower does so for one election timer after its timeout was last reset.
-    Requests for a leadership transfer are never suppressed.
+    This is always true on a leader. On a follower, it is true for one election timer after the timeout was last reset,
+    which usually means after the leader's last message. It is never true for a leadership transfer.
     """
     if request.transfer:
         return False
@@ -161,9 +164,10 @@ def should_suppress_vote(s: State, request: VoteRequest) -> bool:
 
 
 def handle_vote_request(s: State, source: str, request: VoteRequest) -> None:
-    """Handle a vote request, and adopt its term unless the request is suppressed (ovsdb/raft.c).
+    """Handle a vote request (ovsdb/raft.c).
 
-    The term is handled here instead of with other messages, because a suppressed request must not change it.
+    The server adopts a later term, unless the request would disrupt a live leader (see :func:`should_suppress_vote`).
+    Because of this exception, the term is checked here and not together with that of other messages.
     """
     if should_suppress_vote(s, request):
         if s.profile.drops_disruptive:
@@ -207,7 +211,10 @@ def handle_vote_reply(s: State, source: str, reply: VoteReply) -> None:
 
 
 def transfer_leadership(s: State, choose: int) -> None:
-    """Ask one server to start an election immediately. The caller handles stepping down. ``choose`` breaks ties."""
+    """Ask another server to start an election immediately. The caller is responsible for stepping down.
+
+    ``choose`` is a random number that selects among equally suitable servers.
+    """
     target = choose_transfer_target(s, choose) if s.role is LEADER else None
     if target is not None:
         connection = s.route(target)
@@ -217,10 +224,11 @@ def transfer_leadership(s: State, choose: int) -> None:
 
 
 def choose_transfer_target(s: State, choose: int) -> str | None:
-    """Return the ID of the server to transfer leadership to, or None if no stable peer is connected.
+    """Return the ID of the server to transfer leadership to, or None if there is no candidate.
 
-    Older OVS releases (without ``join_by_commit``) pick the first connected stable peer in hash order. Later releases
-    prefer a peer with the longest log, then a peer with all committed entries, then any connected stable peer.
+    The candidates are the connected peers that are not being added or removed. Older OVS releases (without
+    ``Profile.join_by_commit``) pick the first one in hash order. Later releases prefer a peer with the longest log,
+    then a peer with all committed entries, then any candidate.
     """
     stable = [peer for peer in s.others if peer.phase == STABLE]
     connected = [peer for peer in stable if s.route(peer.sid) is not None]

@@ -57,9 +57,9 @@ class RecordBody(NamedTuple):
 def write(disk: Disk, schema: Schema | None = None) -> bytes:
     """Serialize ``disk``, including unsynced records, which another process would also see.
 
-    Data from a real file is written back unchanged. ``schema`` defines how fake_raft's own commands (markers) are
-    stored as rows, and is required unless the snapshot came from a real file. Raise :class:`FileError` if the file
-    format cannot represent the contents.
+    Data from a real file is written back unchanged. Simulated client writes are plain strings, and ``schema`` defines
+    the table rows in which they are stored. It is required unless the snapshot came from a real file. Raise
+    :class:`FileError` if the file format cannot represent the contents.
     """
     content = bytearray()
     for number, record in enumerate([disk.header, *disk.records]):

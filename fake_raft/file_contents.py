@@ -70,10 +70,10 @@ class DatabaseContents:
 
 
 def replay(rows: Iterable[str], schema: Schema | None = None) -> DatabaseContents:
-    """Return the database that results from ``rows``, which start with the rows of the snapshot.
+    """Return the database that results from applying the commands ``rows``, which start with those of the snapshot.
 
-    ``schema`` defines how fake_raft's own commands (markers) are stored. Raise :class:`NotReplayable` if a row cannot
-    be applied.
+    Simulated client writes are plain strings, and ``schema`` defines the table rows in which they are stored. Raise
+    :class:`NotReplayable` if a command cannot be applied.
     """
     contents = DatabaseContents(schema.clustered() if schema else None)
     table, column = (schema.table, schema.column) if schema else ("Address_Set", "name")

@@ -27,7 +27,7 @@ class Json(str):
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """A database schema, and the column in which fake_raft's own commands (markers) are stored.
+    """A database schema, and the column that stores markers (the plain strings that simulated clients write).
 
     ``text`` is the JSON of an .ovsschema file (ovsdb(7), RFC 7047 3.2). Each marker becomes a row of ``table``, with
     the marker in ``column``, which must hold one string. The constructor raises ValueError if the schema has no such

@@ -205,10 +205,10 @@ def serialize_header(header: Header, schema: Schema | None) -> str:
 
 
 def serialize_snapshot(data: tuple[str, ...], schema: Schema | None) -> str:
-    """Serialize a snapshot's data.
+    """Serialize a snapshot's ``data`` as the ``prev_data`` field of a header.
 
-    A real snapshot is returned unchanged, or merged with any later commands. Data without a real snapshot requires
-    ``schema``.
+    If ``data`` is only a snapshot that was read from a real file, it is returned unchanged. Any later commands are
+    merged into it. If ``data`` does not start with such a snapshot, ``schema`` is required.
     """
     if len(data) == 1 and isinstance(data[0], Json):
         return str(data[0])

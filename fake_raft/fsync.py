@@ -15,8 +15,9 @@ FSYNC_US = (1000, 1500, 2000, 3000, 5000)
 class Syncer:
     """The sync queue of one process.
 
-    It calls ``done(ticket)`` once everything written before ``request(ticket)`` is durable. If a full disk has rejected
-    a record, no completion is reported while the disk stays full.
+    A ticket is a number that identifies a sync request. The queue calls ``done(ticket)`` once everything written before
+    ``request(ticket)`` is durable. If a full disk has rejected a record, no completion is reported while the disk stays
+    full.
     """
 
     __slots__ = ("_busy", "_choice", "_choices", "_clock", "_disk", "_done", "_ticket")

@@ -16,17 +16,22 @@ from fake_raft.clock import VirtualClock
 DELAY, LOSS, REORDER = "delay", "loss", "reorder"
 DELAY_US = 1_000_000
 REORDER_US = (0, 700_000, 1_400_000)
-"""The delays assigned to connections in round-robin order."""
+"""The delays of the ``reorder`` fault, in microseconds. They are assigned to connections in round-robin order."""
 
 LOST_PACKET_DELAY_US = (0, 0, 200_000, 0, 0, 200_000, 0, 0, 600_000)
-"""The delay pattern for loss. Every third segment is lost, and every third lost segment is lost twice."""
+"""The delays of successive messages under the ``loss`` fault, in microseconds.
+
+Every third message is lost and retransmitted, and every third retransmission is lost as well.
+"""
 
 DeliverCallback = Callable[[Any, Any], None]
 
 
 class LinkFaults:
-    """The active link faults. All traffic to and from ``hosts`` is affected. ``delayed_count`` counts the delayed
-    messages.
+    """The active link faults.
+
+    ``hosts`` maps each affected host to its kind of fault, which applies to all traffic to and from that host.
+    ``delayed_count`` counts the delayed messages.
     """
 
     __slots__ = ("_clock", "_connection_numbers", "_deliver", "_in_flight", "_sent", "delayed_count", "hosts")

@@ -7,7 +7,7 @@ from fake_raft.state import CloseConnection, Connection, OpenConnection, ReopenC
 
 
 def reconcile_connections(s: State) -> None:
-    """Close unneeded outgoing connections and open missing ones, one per address even if servers share it."""
+    """Close unneeded outgoing connections and open missing ones. Servers with the same address share a connection."""
     s.needs_connection_update = False
     outgoing = [connection for connection in s.connections.values() if connection.outgoing]
     for connection in outgoing:
@@ -31,7 +31,7 @@ def is_needed(s: State, connection: Connection) -> bool:
     if s.joining and connection.address in s.remotes:
         return True
     if s.profile.patient_leave and s.removing is not None and connection.sid == s.removing.sid:
-        return True  # Keep it until the removed server has received its reply.
+        return True  # Keep the connection until the removed server has received the reply.
     return s.sid not in s.peers or connection.sid in s.peers
 
 

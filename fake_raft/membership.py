@@ -33,7 +33,8 @@ def add_server(s: State, source: str, request: AddServer) -> None:
             send_add_server_reply(s, source, success=False, comment="canceled")
             return
         if peer.phase != STABLE:
-            # Fall through as OVS does, so the joining server considers itself a member before its addition commits.
+            # OVS does not return here and also sends the success reply below. The joining server therefore considers
+            # itself a member before its addition commits.
             send_add_server_reply(s, source, success=False, comment="in progress")
         send_add_server_reply(s, source, success=True, comment="already in cluster")
         return
@@ -65,9 +66,9 @@ def handle_add_server_reply(s: State, reply: AddServerReply) -> None:
 
 
 def remove_server(s: State, target: str, requester: str | None) -> str:
-    """Start removing ``target`` (ovsdb/raft.c, raft_handle_remove_server_request).
+    """Start removing the server ``target`` (ovsdb/raft.c, raft_handle_remove_server_request).
 
-    Return an empty string if the removal started. Otherwise return the reason, as reported to a unixctl client.
+    Return "" if the removal started. Otherwise, return the reason that ``ovs-appctl`` would print.
     """
 
     def reply(success: bool, comment: str) -> str:
@@ -121,8 +122,8 @@ def leave(s: State, choose: int, jitter: int) -> str | None:
         return "can't leave while join in progress"
     s.leaving = True
     if not s.profile.patient_leave:
-        # This applies to every role. A candidate stops campaigning, and a follower forgets the leader until its next
-        # message.
+        # Older releases step down in every role. A candidate stops campaigning, and a follower forgets who the leader
+        # is until the leader's next message.
         elections.transfer_leadership(s, choose)
         elections.become_follower(s)
     send_leave_requests(s, choose, jitter)
@@ -130,9 +131,10 @@ def leave(s: State, choose: int, jitter: int) -> str | None:
 
 
 def send_leave_requests(s: State, choose: int, jitter: int) -> None:
-    """Send a removal request to all peers, because the leader may be unknown, and schedule a retry.
+    """Ask all peers to remove this server, because the leader may be unknown, and schedule a retry.
 
-    A server that is still the leader (with ``patient_leave``) transfers leadership instead and retries sooner.
+    In newer OVS releases (``Profile.patient_leave``), a leaving server may still be the leader. It then transfers
+    leadership instead, and retries sooner.
     """
     delay = s.timer
     if s.role is LEADER:
@@ -166,9 +168,10 @@ def kick(s: State, text: str, choose: int, jitter: int) -> tuple[int, str]:
 
 
 def match_server(s: State, text: str) -> str | None:
-    """Return the ID of the server that best matches an address or ID prefix, or None if there is a tie.
+    """Return the ID of the server that best matches ``text``, an address or ID prefix. Return None if there is a tie.
 
-    A score of 0 is still a match, so any text matches the only member of a single-server cluster.
+    As in OVS, the best server is chosen even if it does not match at all. Any text therefore selects the only member of
+    a single-server cluster.
     """
     best_score, best_sid, ties = -1, None, 0
     for sid, peer in s.peers.items():

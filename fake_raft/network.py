@@ -42,7 +42,10 @@ class Choices(Protocol):
 
 
 class NetworkProcess(Protocol):
-    """The interface that the network requires of a server process."""
+    """The interface that the network requires of a server process.
+
+    In the callbacks, ``number`` is the process's own ID for a connection, and ``end`` is its side of that connection.
+    """
 
     address: str
     alive: bool
@@ -90,14 +93,15 @@ class ConnectionEnd:
     """One end of a connection.
 
     Attributes:
-        number: The owner's ID for the connection.
+        owner: The process that uses this end.
+        number: The owner's ID for the connection, or 0 until the owner has accepted it.
         open: True until the owner closes the connection or times out.
-        gone: Whether the owner's host has lost power.
+        powered_off: Whether the owner's host has lost power.
         held: Items sent from this end that a partition has blocked since ``blocked_since_us``.
         inbox: Items that arrived while the owner was stopped, with their arrival times.
-        sends: How many more times the owner can send to a peer that has closed (fake_raft.backlog).
+        sends_left: How many more times the owner can send to a peer that has closed (see :mod:`fake_raft.backlog`).
         unacked: The number of items sent while acknowledgements were being lost.
-        patient_us: The time at which the kernel stops sending without acknowledgements.
+        stall_at_us: The time at which the kernel stops sending without acknowledgements.
     """
 
     __slots__ = (
@@ -150,10 +154,16 @@ class Network:
         self._down: dict[str, None] = {}
         self._has_faults = False
         self.fault_free = True
-        """Whether only a closed end can prevent delivery. This enables a fast path, so False is always safe."""
+        """Whether no partition, link fault, power loss or pause can affect delivery.
+
+        This only enables a fast path, so False is always safe.
+        """
         self.messages = 0
         self.changes = 0
-        """A counter of process events. While it is unchanged, no server's status has changed except for its ages."""
+        """A counter of process events.
+
+        While it stays the same, statuses change only in elapsed times such as ``last msg``.
+        """
         self.drop: Callable[[str, str, Message], bool] | None = None
         """A test hook called with (source address, target address, message). Returning True drops the message."""
         self.tap: Callable[[str, str, Message, bool], None] | None = None
@@ -223,7 +233,7 @@ class Network:
         self._update_fault_free()
 
     def _update_fault_free(self) -> None:
-        """Recompute ``fault_free``. A powered-off host no longer counts once all connections to it are gone."""
+        """Recompute ``fault_free``. A powered-off host is ignored once all connections to it are gone."""
         self.fault_free = not (self._cuts or self.link_faults.hosts or any(map(self._can_block_delivery, self._ends)))
 
     def _can_block_delivery(self, end: ConnectionEnd) -> bool:
@@ -291,7 +301,10 @@ class Network:
     # -- delivery ---------------------------------------------------------------------------------------------------
 
     def send(self, end: ConnectionEnd, envelope: Envelope, message: Message, routine: bool) -> None:
-        """Deliver a message after all earlier ones. It may get a random extra delay, unless it is ``routine``."""
+        """Deliver a message after all earlier ones on its connection.
+
+        The message may get a random extra delay, unless it is ``routine``: a repeated heartbeat or its reply.
+        """
         if not end.open:
             end.sends_left -= 1
             return
@@ -365,7 +378,8 @@ class Network:
             if item is None or not source.open:
                 self._ends.pop(source, None)
                 self._ends.pop(end, None)
-            elif end.powered_off or end.held:  # The peer lost power, or it died and a partition still holds its data.
+            # The peer's host lost power, or the peer died and a partition still holds its data. Reset the connection.
+            elif end.powered_off or end.held:
                 self._clock.call_at(self._clock.now + self.delay_us, self._reset, source)
             return
         end.last_heard_us = self._clock.now
@@ -385,7 +399,8 @@ class Network:
         """Return whether the sender's kernel holds new data because acknowledgements are being lost.
 
         The kernel keeps sending until a retransmission is due, 200 ms after the first or second unacknowledged segment.
-        On Linux, three heartbeats arrived with an interval of 167 ms, and one with an interval of 333 ms.
+        In measurements on Linux, three more heartbeats arrived if they were sent every 167 ms, and one if they were
+        sent every 333 ms.
         """
         if not self.is_blocked(source.peer.host, source.host, source.port):
             return False
@@ -407,7 +422,10 @@ class Network:
                 end.owner.on_closed(end)
 
     def _reset(self, end: ConnectionEnd) -> None:
-        """Close an end whose connection is no longer known to the peer's kernel, unless the reset is blocked."""
+        """Deliver a TCP reset to ``end``, whose peer no longer knows the connection.
+
+        A partition can block the reset.
+        """
         if not self.is_blocked(end.peer.host, end.host, end.port):
             self.end_of_stream(end)
 
@@ -464,7 +482,8 @@ class Network:
         for end in list(self._ends):
             if end.open and not end.has_probe_timer and self._is_peer_unresponsive(end):
                 interval = end.owner.probe_ms * US_PER_MS
-                # The idle peer replied to every probe, so it was last heard from at most one interval ago.
+                # Probes are not simulated. Until now the peer would have replied to each one, so it was last heard from
+                # at most one probe interval ago.
                 shortest = min(interval, end.peer.owner.probe_ms * US_PER_MS)
                 heard = now - (now - end.last_heard_us) % shortest
                 end.last_heard_us = max(end.last_heard_us, heard)

@@ -49,7 +49,7 @@ UNKNOWN_CLUSTER = "unknown cluster"
 ELECTION_RANGE_MS = 1000
 """The range of the random part of an election timeout. It does not depend on the election timer (ovsdb/raft.c)."""
 MAX_FAILED_TERMS = 2
-"""The number of terms without a leader after which the default election jitter varies by term."""
+"""The number of terms without a leader after which a server's default election jitter changes with each term."""
 
 LISTEN_RETRY_US = 1_000_000
 
@@ -74,7 +74,7 @@ class ProcessStopped(NamedTuple):
 
 
 Journal: TypeAlias = "list[tuple[int, Process, Record | Rewrite | ProcessStarted | ProcessStopped]]"
-"""The file writes of all processes in time order (microseconds), recorded for the checkers."""
+"""The file writes, starts and stops of all processes, with their times in microseconds. The invariants check it."""
 
 
 class Process:
@@ -135,7 +135,10 @@ class Process:
     # -- status -------------------------------------------------------------------------------------------------------
 
     def ages(self) -> Ages:
-        """Return the time-dependent fields of :meth:`status`. Call this only if the server has a status."""
+        """Return the elapsed times in :meth:`status`, such as ``last msg``.
+
+        Call this only if the server has a status.
+        """
         return build_ages(self._state, self._clock.now // US_PER_MS)
 
     @property
@@ -283,7 +286,8 @@ class Process:
             self._terminate()
             self._network.unlisten(self)
             self.disk.lose_power()
-        elif self._started and self.disk.synced < len(self.disk.records):  # It was killed with unsynced records.
+        # The process was killed earlier, and its unsynced records were still in the page cache.
+        elif self._started and self.disk.synced < len(self.disk.records):
             self._record_stop(self.disk.records[self.disk.synced :])
             self.disk.lose_power()
 
@@ -404,7 +408,7 @@ class Process:
                 self._apply_effects(self._server.finish())
 
     def _schedule_wake(self, effect: ScheduleWakeup) -> None:
-        """Schedule the requested wake-up, unless an earlier time has superseded it."""
+        """Schedule the requested wake-up, unless the server has since requested an earlier one."""
         if effect[0] == self._state.wake:
             self._wake = wake = self._wake + 1
             clock, at = self._clock, effect[0] * US_PER_MS
@@ -413,9 +417,9 @@ class Process:
     def _choose_election_jitter(self) -> int:
         """Return the random part of an election timeout in milliseconds.
 
-        The default choice gives each server a fixed value until elections have failed repeatedly, and then varies it by
-        term. With pre-vote, two servers that always time out in the same order could stay one term apart forever. Real
-        servers avoid this by picking a new random value each time.
+        Without randomization, each server gets a fixed value. With pre-vote, two servers that always time out in the
+        same order could then stay one term apart forever. Real servers avoid this by picking a new random value each
+        time. So after several failed elections, the fixed value changes with each term.
         """
         s, chosen, stagger = self._state, self._choices.choose(self._jitter, ELECTION_RANGE_MS), self._stagger
         if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > MAX_FAILED_TERMS:
@@ -429,7 +433,7 @@ class Process:
     def _rewrite_file(self, effect: Rewrite) -> None:
         self._record_event(
             Rewrite(effect.header, list(effect.records))
-        )  # Copy the list, because the disk appends to it.
+        )  # Copy the list, because the disk will append to the original.
         if self.disk.full:  # A snapshot is first written to a separate file, which needs space.
             self.disk.unwritten += 1
             self.disk.has_gap = True
@@ -479,7 +483,8 @@ class Process:
         )
         is_routine = (role is LEADER or is_waiting) and not s.leaving and not self._transactions.waiting
         self._handle_event(self._tick())
-        if is_routine and s.role is role:  # Heartbeats, quorum checks and waiting do not change the status.
+        # Heartbeats, quorum checks and waiting do not change the status, so do not count them as changes.
+        if is_routine and s.role is role:
             network.changes = changes
 
     def _tick(self) -> Tick:
@@ -494,7 +499,7 @@ class Process:
             self._network.changes += 1
             self._apply_effects(self._server.handle_synced(self._clock.now // US_PER_MS, ticket))
 
-    # -- connections (fake_raft.network.Host) -------------------------------------------------------------------------
+    # -- connections (fake_raft.network.NetworkProcess) ---------------------------------------------------------------
 
     def on_accepted(self, end: ConnectionEnd) -> None:
         """Handle an incoming connection."""

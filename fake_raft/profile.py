@@ -7,9 +7,10 @@ from enum import Enum
 
 
 class PreVote(Enum):
-    """The pre-vote variant. In ``EARLY``, leaders and servers that have already voted grant any pre-vote.
+    """The variant of Raft's pre-vote that an OVS release implements.
 
-    ``NONE`` has no pre-vote, and ``FULL`` is the current implementation.
+    ``NONE`` has no pre-vote. In ``EARLY``, a server that has already voted in the current term, such as the leader,
+    grants any pre-vote without comparing logs. ``FULL`` is the current implementation, which always compares them.
     """
 
     NONE = "none"
@@ -27,9 +28,10 @@ class Profile:
             additions are dropped when leadership is lost, and transfers prefer the most up-to-date server. A joining
             server probes its connections only after ten minutes.
         patient_leave: A leaving leader transfers leadership before requesting removal, and a leaving server can
-            campaign. A repeated request does not report success before the removal commits, as it otherwise does.
-        drops_disruptive: A vote request that would disrupt a live leader gets no reply, and pre-votes do not count
-            in the real election.
+            campaign. A repeated removal request gets the reply "in progress" until the removal commits. Without this
+            flag, it gets a success reply too early.
+        drops_disruptive: A vote request that would disrupt a live leader gets no reply, and pre-votes do not count in
+            the real election.
         resets_strangers: A connection is closed if a message has the wrong cluster or server ID.
     """
 

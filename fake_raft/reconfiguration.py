@@ -29,7 +29,8 @@ def reconfigure(s: State) -> None:
             return
     for sid, peer in s.peers.items():
         if peer.phase == REMOVE:
-            # The server is removed before the entry is sent, so it never receives the entry that removes it.
+            # The leader drops the server from its configuration before it sends the new entry. The server therefore
+            # never receives the entry that removes it.
             s.removing = peer
             propose_configuration(s, {member: s.peers[member] for member in s.servers if member != sid})
             return

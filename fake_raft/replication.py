@@ -124,7 +124,10 @@ def check_and_write(s: State, source: str, request: AppendRequest) -> None:
 
 
 def write_entries(s: State, first: int, entries: tuple[Entry, ...]) -> None:
-    """Write the new entries, truncating conflicting ones even if committed, and update the configuration to match."""
+    """Write the new entries, starting at index ``first``, and apply any configuration among them.
+
+    Conflicting entries in the local log are truncated, even if they were committed.
+    """
     reconfigured = False
     offset, count = 0, len(entries)
     while offset < count and first + offset < s.log.end:
@@ -267,7 +270,10 @@ def advance_commit_index(s: State) -> None:
 
 
 def send_snapshot(s: State, peer: Peer) -> None:
-    """Send the snapshot unless one is in flight. It carries the latest timer and the snapshot's configuration."""
+    """Send the snapshot to ``peer``, unless one is already in flight.
+
+    The message has the current election timer, but the configuration as of the snapshot.
+    """
     if peer.snapshotting:
         return
     log = s.log
@@ -278,7 +284,10 @@ def send_snapshot(s: State, peer: Peer) -> None:
 
 
 def handle_install_snapshot(s: State, source: str, request: InstallSnapshot) -> None:
-    """Install a snapshot unless the local log extends past it, and always reply. The known leader is not updated."""
+    """Install a snapshot unless the local log extends past it, and always reply.
+
+    Unlike an append request, this message does not make the server record the sender as the leader.
+    """
     s.reset_election()
     if request.last_index + 1 >= s.log.end:
         apply_snapshot(s, request)
@@ -340,7 +349,7 @@ def handle_install_snapshot_reply(s: State, source: str, reply: InstallSnapshotR
 def compact(s: State) -> str | None:
     """Write a snapshot of the applied entries, in any role, and return the server's error message, if any."""
     if s.joining or s.lacks_database:
-        # There is no database yet, and OVS does not check for that. 3.1.0, 3.5.0 and 4.0 crash (measured).
+        # OVS does not check that a database exists before it compacts. 3.1.0, 3.5.0 and 4.0 crash here (measured).
         s.died = True
         s.out.append(ServerCrashed(SEGFAULT_MESSAGE))
         return "no server"

@@ -78,7 +78,7 @@ class ConnectionUp(NamedTuple):
 
 
 class ConnectionDown(NamedTuple):
-    """An event for a connection that closed for any reason other than this server's HangUp."""
+    """An event for a connection that closed for any reason other than this server's own ``CloseConnection`` effect."""
 
     connection: int
 
@@ -132,7 +132,10 @@ class Server:
         self.state = open_file(disk, profile)
 
     def start(self, now: int) -> list[Effect]:
-        """Start the server and return its first effects. Only a sole member campaigns before its election timeout."""
+        """Start the server and return its first effects.
+
+        The only member of a cluster starts an election immediately.
+        """
         s = self.state
         s.now = now
         s.join_at = now + membership.JOIN_RETRY_MS
@@ -176,7 +179,8 @@ class Server:
             if kind not in TERM_CHECKED_MESSAGES or message.term == s.term or self._accept_term(message.term):  # type: ignore[union-attr]
                 MESSAGE_HANDLERS[kind](s, source, message)
             if new:
-                s.repeats = repeats  # The first message on a connection never counts as a repeat.
+                # The first message on a connection can change the status, so it does not count as a repeat.
+                s.repeats = repeats
         if s.needs_connection_update or s.left or s.applied != s.commit or s.commit >= s.log.end:
             return self.finish()
         out = s.out
@@ -318,7 +322,10 @@ class Server:
         return (2, error) if error else (0, "")
 
     def transfer_leadership(self, now: int, choose: int, *, step_down: bool = True) -> None:
-        """Transfer leadership as ``cluster/failure-test transfer-leadership`` does. ``exit`` does not step down."""
+        """Transfer leadership, as ``cluster/failure-test transfer-leadership`` does.
+
+        Pass ``step_down=False`` for ``ovs-appctl exit``, where the leader keeps its role until the process ends.
+        """
         self.state.now = now
         if self.state.role is LEADER:
             elections.transfer_leadership(self.state, choose)
@@ -328,7 +335,7 @@ class Server:
     def execute(self, now: int, data: str, eid: str) -> str:
         """Submit a client command and return its status.
 
-        If the status is ``incomplete``, a later ``Completed`` effect reports the result.
+        If the status is ``incomplete``, a later ``CommandCompleted`` effect reports the result.
         """
         self.state.now = now
         return commands.execute(self.state, data, eid)

@@ -14,9 +14,9 @@ class StartRefused(Exception):
 def open_file(disk: Disk, profile: Profile) -> State:
     """Return the state of a server that has just loaded ``disk``.
 
-    A joining server reads only the header. It forgets any earlier votes, and its next record overwrites them. Raise
-    :class:`StartRefused` if the server has left, is missing from the configuration, or has inconsistent records, such
-    as a truncation below the commit index.
+    A joining server reads only the header. It forgets any earlier votes, and its next write overwrites their records.
+    Raise :class:`StartRefused` if the server has left, is missing from the configuration, or has inconsistent records,
+    such as a truncation below the commit index.
     """
     header = disk.header
     s = State(profile, header)
@@ -85,7 +85,10 @@ def replay_vote(s: State, number: int, record: TermRecord) -> None:
 
 
 def replay_entry(s: State, number: int, record: EntryRecord) -> None:
-    """Append an entry, truncating the log if its index exists. Like OVS, allow this at the commit index itself."""
+    """Append the record's entry to the log. If the log already has that index, truncate the log there first.
+
+    Like OVS, reject a truncation below the commit index, but allow one at the commit index itself.
+    """
     if record.position < s.commit:
         raise StartRefused(
             f"record {number} attempts to truncate log from {s.log.end} to {record.position} "

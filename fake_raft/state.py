@@ -53,9 +53,7 @@ produces one.
 
 
 class OpenConnection(NamedTuple):
-    """An effect that keeps connection number ``connection`` open to ``address``, retrying until
-    :class:`CloseConnection`.
-    """
+    """An effect that connects to ``address``, and keeps reconnecting until a :class:`CloseConnection` effect."""
 
     connection: int
     address: str
@@ -83,7 +81,10 @@ class ScheduleWakeup(NamedTuple):
 
 
 class RequestElectionJitter(NamedTuple):
-    """An effect that requests an ElectionArmed event with random jitter, once the minimum election timeout expires."""
+    """An effect that requests the random part of the election timeout, once the fixed part has expired.
+
+    The host responds with an ``ElectionTimerArmed`` event.
+    """
 
     base: int
 
@@ -145,7 +146,7 @@ class EntrySyncWaiter(NamedTuple):
 
 
 class MessageSyncWaiter(NamedTuple):
-    """A message that is held until the state which it exposes is durable, and until all earlier waits have ended."""
+    """A message that is held until its term, vote or index is durable and all earlier waiters have finished."""
 
     ticket: int
     sid: str
@@ -186,8 +187,9 @@ class Peer:
 class Connection:
     """A server's view of one connection.
 
-    ``sid`` is None until it is configured or learned. ``nickname`` appears in the status output. ``address`` is empty
-    for an incoming connection. ``seen`` and ``envelope`` are caches that avoid repeated checks and allocations.
+    ``sid`` is the peer's server ID, or None until it is known. ``nickname`` appears in the status output. ``address``
+    is empty for an incoming connection. Two fields are caches: ``seen`` is the last incoming envelope that passed
+    validation, and ``envelope`` is reused for outgoing messages.
     """
 
     __slots__ = ("address", "envelope", "id", "nickname", "outgoing", "seen", "sid", "up")
@@ -289,7 +291,7 @@ class State:
         self.beat_reply: AppendReply | None = None
         self.beats: dict[int, AppendRequest] = {}
         self.beats_key = (0, 0, 0)
-        self.repeats = 0  # The number of messages that changed only timestamps.
+        self.repeats = 0  # The number of received messages that changed nothing but timestamps.
         self.out: list[Effect] = []
 
     def _init_times(self) -> None:
@@ -329,7 +331,7 @@ class State:
         return index
 
     def is_synced(self, message: Message) -> bool:
-        """Return whether all state that ``message`` exposes is durable."""
+        """Return whether the term, vote and log index that ``message`` reveals are durable, so that it may be sent."""
         kind = type(message)
         if kind is AppendReply:
             return message.term <= self.synced_term and message.log_end - 1 <= self.log_synced  # type: ignore[union-attr]
@@ -357,7 +359,7 @@ class State:
             return match
 
     def send(self, sid: str, message: Message, routine: bool = False) -> bool:
-        """Send a message once the state that it exposes is durable. Return False if ``sid`` is not connected."""
+        """Send a message once the term, vote and index in it are durable. Return False if ``sid`` is not connected."""
         connection = self.route(sid)
         if connection is None:
             return False

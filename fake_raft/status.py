@@ -126,7 +126,7 @@ def status_line(s: State) -> str:
 def build_status(s: State, now: int) -> ServerStatus:
     """Return the status of ``s`` at ``now`` (ms)."""
     is_leader, started, end = s.role == LEADER, s.election_started, s.log.end
-    return ServerStatus(  # Keyword arguments would take twice as long.
+    return ServerStatus(  # Use positional arguments, because keyword arguments would take twice as long.
         s.nickname(s.sid),
         s.name,
         s.cid,
