@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from harness.tape import Tape
 
 LAB_BACKENDS = ("sim", "ovsdb", "kind")
-"""Backends that create their own clusters."""
+"""The backends that create their own disposable test cluster, which is called a lab."""
 CLUSTER_BACKENDS = ("kube",)
 """Backends that connect to an existing cluster."""
 
@@ -61,7 +61,7 @@ def require(backend: str) -> None:
 
 
 def import_backend(backend: str) -> None:
-    """Import what ``backend`` needs, so that :func:`create` does not have to."""
+    """Import the executor module of ``backend`` in advance, so that a later call of :func:`create` is faster."""
     if backend in LAB_BACKENDS + CLUSTER_BACKENDS:
         importlib.import_module(f"harness.executors.{backend}.executor")
 

@@ -80,7 +80,7 @@ class Backend(Protocol):
     lock: Any
     """The lock that excludes other runs from the cluster, or None if this run has no lock."""
     start_time: float
-    """The Unix time at which :meth:`now` was 0, according to the API server's clock."""
+    """The Unix time at which the executor's clock (:meth:`now`) read 0, as measured by the API server's clock."""
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
         """Query ``cluster/status`` of both databases on the given nodes concurrently, and return nb's reports first.

@@ -32,14 +32,15 @@ from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestErro
 
 
 class ObjectPatcher:
-    """A writer for the objects of one namespace that detects concurrent changes and handles lost responses.
+    """A client that patches and deletes Kubernetes objects, detects concurrent changes and handles lost responses.
 
     A Deployment's resourceVersion changes whenever its pods do, so a patch based on an earlier read would often
     conflict needlessly. This class compares ``generation`` instead, which counts only changes to the spec. It reads the
     object again, checks that the generation is the expected one, and uses that read's resourceVersion in the patch.
 
     The expected generation is the result of this run's last change. Before any change, it comes from the first read
-    after acquiring the lock, or from the latest read if there is no lock.
+    after acquiring the cluster lock, or from the latest read if there is no lock. ``door`` is the backend that sends
+    the requests.
     """
 
     def __init__(self, door: Backend, namespace: str) -> None:
@@ -56,9 +57,10 @@ class ObjectPatcher:
         self._baselines[kind, item["metadata"]["name"]] = item
 
     def newest_version(self, kind: str, item: Object) -> Object:
-        """Return the newest known version of a workload that a list request returned.
+        """Return ``item``, a workload from a list response, or a newer version of it that this run has written.
 
-        The list can be older than this run's last change, in which case the result of that change is returned.
+        A list response can be older than this run's last patch. In that case, the response to the patch is returned. If
+        the run has no lock or has not seen the workload before, ``item`` is also saved with :meth:`set_baseline`.
         """
         baseline = self._baselines.get((kind, item["metadata"]["name"]))
         if self._backend.lock is None or baseline is None:
@@ -102,21 +104,23 @@ class ObjectPatcher:
                 return
 
     def _remember_version(self, kind: str, item: Object) -> None:
-        """Remember ``item`` as the expected version of the workload, unless another client has changed it too.
+        """Save ``item`` as the expected version of the workload after a patch, unless another client also changed it.
 
-        An increase of one generation is assumed to be this run's own change. After a larger increase, the old version
-        is kept, so that the next patch detects the concurrent change.
+        An increase of one generation is assumed to be this run's own patch. A larger increase means that another client
+        changed the spec too. The old version is then kept, so that the next patch detects the concurrent change.
         """
         before = self._baselines.get((kind, item["metadata"]["name"]))
         if not self.dry_run and (before is None or _generation(item) <= _generation(before) + 1):
             self.set_baseline(kind, item)
 
     def pause_rollout(self, name: str) -> None:
-        """Pause a Deployment's rollout.
+        """Pause a Deployment's rollout. Raises :class:`StepFailed` if the API server rejects the patch.
 
-        If this run resumed the rollout, it pauses it even without the lock, unless another run has taken over and now
-        controls the rollout. The patch has no resourceVersion precondition. Transient errors are retried until the
-        deadline. Raises :class:`StepFailed` if the API server rejects the patch.
+        A rollout that this run resumed must not continue unattended, so it is paused even if this run has lost the
+        cluster lock. The exception is when another run has taken over the lock, because that run now controls the
+        rollout.
+
+        The patch has no resourceVersion precondition. Transient errors are retried until the retry timeout expires.
         """
         deadline, was_resumed = self._deadline(), name in self.resumed_rollouts
         request = f"deployment/{name}", deadline, "Deployment", self._namespace, name
@@ -252,7 +256,10 @@ def _describe_rejection(failure: ApiRequestError) -> str:
 
 
 def environment_patch(kind_of_template: Object, variable: str, value: str) -> Object | None:
-    """Return the spec patch equivalent to ``kubectl set env``, or None if the variable already has this value."""
+    """Return the spec patch equivalent to ``kubectl set env``, or None if the variable already has this value.
+
+    ``kind_of_template`` is the Deployment or DaemonSet to patch.
+    """
     template = kind_of_template["spec"]["template"]["spec"]
     name = kube_objects.container_with_variable(template, variable)
     if kube_objects.container_environment(template, name).get(variable) == value:
@@ -265,8 +272,10 @@ T = TypeVar("T")
 V = TypeVar("V")
 
 ROLLOUT_STATUS_TIMEOUT = 5.0
-"""The timeout for status queries during a rollout, in seconds. It is short because Kubernetes deletes the next pod once
-the new pod has been Ready for ``minReadySeconds``, and the rollout must be paused before then.
+"""The timeout for querying a server's status while ovn-central is being rolled out, in seconds.
+
+Kubernetes deletes the next pod once the new pod has been Ready for ``minReadySeconds``. ovnswap must pause the rollout
+before then, so it cannot wait long for a slow server.
 """
 
 
@@ -279,7 +288,10 @@ def is_rolling(workloads: Iterable[Workload], pods: Iterable[Pod]) -> bool:
 
 
 class ObjectSnapshot(NamedTuple):
-    """The Kubernetes objects from one poll. ``central`` maps node names to their running ovn-central pods."""
+    """The nodes, pods and workloads that were read from the API server to build one cluster view.
+
+    ``central`` maps node names to their running ovn-central pods.
+    """
 
     nodes: tuple[Node, ...]
     pods: tuple[Pod, ...]
@@ -340,7 +352,10 @@ class ClusterExecutor(Backend, ABC):
         return self._read_objects(include_all=True)
 
     def _read_objects(self, *, include_all: bool) -> ObjectSnapshot:
-        """Read the current objects. If ``include_all`` is false, omit unlabeled nodes and DaemonSet pods."""
+        """Read the current nodes, pods and workloads.
+
+        If ``include_all`` is false, omit the DaemonSet pods and the nodes without ovn-central's node label.
+        """
         workloads: list[tuple[Workload, str]] = []
         central: Object | None = None
         for kind in ("Deployment", "DaemonSet"):
@@ -393,7 +408,7 @@ class ClusterExecutor(Backend, ABC):
     ) -> list[tuple[Object, V]]:
         """List the objects of a kind, each paired with the result of ``parse(item, *args)``.
 
-        Results are cached while the object's identity and ``args`` stay the same.
+        An item is not parsed again if the previous call listed the same Python object and had the same ``args``.
         """
         items = self.objects.list(kind, "" if kind == "Node" else self.installation.namespace, labels)
         cached_args, pairs = self._parse_cache.get(kind, ((), []))
@@ -443,7 +458,8 @@ class ClusterExecutor(Backend, ABC):
         self._patcher.patch_pod(pod, {"metadata": {"annotations": {key: value}}})
 
     def scale(self, workload: str, replicas: int) -> None:
-        # A repair stops kube-ovn-monitor temporarily. The replicas of ovn-central follow from its members.
+        # kube-ovn-monitor is only scaled down temporarily, so its original replica count is saved in an annotation.
+        # ovn-central does not need that, because its replica count equals the number of members.
         if workload == MONITOR:
             self._set_restorable(workload, saved_fields.REPLICAS, replicas)
         else:

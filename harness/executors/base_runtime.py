@@ -39,10 +39,12 @@ class BaseMachine(ABC):
     """A node and its database directory.
 
     Attributes:
-        late: The injected delay of container starts, in simulated seconds. ``delayed_starts`` counts the delayed
-            starts.
-        says: The forced result of the readiness probe, or None. ``false_probe_results`` counts the false results.
-        first_ids: Prefixes for the first IDs generated here. See :meth:`harness.cluster.spec.ClusterSpec.first_ids`.
+        start_delay: The injected delay of container starts, in simulated seconds.
+        delayed_starts: The number of container starts that were delayed.
+        forced_readiness: The result that a fault forces the readiness probe to return, or None.
+        false_probe_results: The number of forced probe results that differed from the real result.
+        first_ids: The prefixes of the first server and cluster IDs that this node generates. They make a lab show the
+            same short IDs as the user's cluster. See :meth:`harness.cluster.spec.ClusterSpec.first_ids`.
     """
 
     def __init__(self, name: str, address: str) -> None:
@@ -129,7 +131,7 @@ class BaseContainer(ABC, Generic[M]):
         self.has_exited = False
         """Whether the container has exited or was killed."""
         self.serving = False
-        """Whether the start script has reached the leader checker."""
+        """Whether the start script has finished starting the servers and now runs Kube-OVN's leader checker."""
         self.log_lines: list[str] = []
         """The output lines of the start script."""
         self._profile = profile
@@ -162,10 +164,11 @@ class BaseContainer(ABC, Generic[M]):
 
     @abstractmethod
     def save_headers(self) -> None:
-        """Save the Raft header of each database file, so that the server's ID survives the loss of that file.
+        """Save each database's Raft header (its server and cluster IDs) to a separate file.
 
-        This models ``ovsdb-tool db-raft-header`` in Kube-OVN's patched OVS. The header of a joining server may lack the
-        cluster ID, and is skipped unless :attr:`KubeOvnProfile.saves_joining_header` is set.
+        The start script can use that file to rejoin with the same server ID if the database file is lost. This models
+        ``ovsdb-tool db-raft-header`` in Kube-OVN's patched OVS. The header of a joining server may lack the cluster ID,
+        and is skipped unless :attr:`KubeOvnProfile.saves_joining_header` is set.
         """
 
     @abstractmethod
@@ -193,7 +196,8 @@ class BaseRuntime(ABC, Generic[M, C]):
     Attributes:
         hosts: The machines, by node name.
         containers: The ovn-central containers, by pod name.
-        told: The time and description of each container action that a cluster view would not explain.
+        told: The time and description of each action that a cluster view does not show, for example when Kube-OVN's
+            leader checker deletes a database file.
     """
 
     def __init__(self, profile: KubeOvnProfile, clock: Clock) -> None:
@@ -338,7 +342,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         container = self._running_container(pod)
         if container is not None:
             self._log_action(f"{container.machine.name}: the leader checker ends its pod: {reason}")
-            container.crash(0)  # The start script's trap changes every exit code to 0.
+            container.crash(0)  # The start script's trap changes every exit code to 0, even after a fatal error.
 
     def _write_headers(self, pod: Pod) -> None:
         container = self._running_container(pod)
@@ -367,7 +371,11 @@ class BaseRuntime(ABC, Generic[M, C]):
         )
 
     def restore_copy(self, machine: M) -> bool:
-        """Kill the servers, and restore the saved copy of their files before the kubelet restarts them."""
+        """Kill the servers on ``machine``, and replace their files with the copy from :meth:`BaseMachine.save_copy`.
+
+        The kubelet then restarts the servers on the outdated files. Return False if the machine is off, or if it has no
+        copy that differs from its files.
+        """
         if not machine.powered or not machine.differs_from_copy():
             return False
         container = self.container_on(machine)
@@ -411,7 +419,7 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def rejoin(self, pairs: Iterable[HostPair]) -> None:
-        """Restore the connections between the given pairs of nodes. Partitions of a single port remain."""
+        """End the partitions between the given pairs of nodes, except those that block only one port."""
 
     @abstractmethod
     def degrade_links(self, machine: M, kind: FaultKind) -> bool:
@@ -434,9 +442,10 @@ class MachineFaults:
         self._kube = kube
 
     def inject(self, fault: Fault, machines: Sequence[BaseMachine]) -> bool:
-        """Inject ``fault``, and return whether it changed anything.
+        """Inject ``fault`` on ``machines``, which are the nodes that it names. Return whether it changed anything.
 
-        Raises :class:`BadInput` if a bridge fault does not name exactly two nodes.
+        Raises :class:`BadInput` if a bridge fault, which cuts the link between two nodes, names any other number of
+        nodes.
         """
         nodes, runtime = fault.nodes, self._machines
         others = [machine.name for machine in runtime if machine.name not in nodes]
@@ -448,7 +457,7 @@ class MachineFaults:
                 if fault.kind is FaultKind.PARTITION:
                     pairs += [(b, a) for a, b in pairs]
                 changed = runtime.cut(pairs)
-                # These nodes are on the same side of the partition.
+                # Reconnect the named nodes to each other, in case an earlier partition separated them.
                 runtime.rejoin([(a, b) for a in nodes for b in nodes])
                 return changed
             case FaultKind.NB_CUT | FaultKind.SB_CUT:
@@ -496,8 +505,10 @@ class MachineFaults:
         raise NotImplementedError(f"fault {kind.value} cannot be injected on a machine")
 
     def count_fault_effects(self, kind: FaultKind, machine: BaseMachine) -> int:
-        """Return how many times a fault with a delayed effect (:data:`harness.cluster.faults.LATENT_FAULTS`) has taken
-        effect.
+        """Return how many operations a fault has affected, such as the writes that failed on a full disk.
+
+        ``kind`` must be a fault that only takes effect when a later operation runs into it. Those faults are listed in
+        :data:`harness.cluster.faults.LATENT_FAULTS`.
         """
         assert kind in LATENT_FAULTS, "only latent faults have an effect count"
         return self._machines.count_affected_messages() if kind in NETWORK_FAULTS else machine.count_fault_effects(kind)

@@ -32,7 +32,7 @@ R = TypeVar("R", bound=BaseRuntime[Any, Any])
 class LocalObjects:
     """An in-process implementation of :class:`harness.executors.backend.ObjectApi` for the simulated API server.
 
-    Every access to ``store`` holds ``guard``.
+    ``guard`` returns a context manager, such as a lock, that is entered around every access to ``store``.
     """
 
     retry_timeout = 0.0
@@ -92,7 +92,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         return nullcontext()
 
     def check_can_change(self) -> None:
-        """Allow all changes, because a lab belongs to the process that created it."""
+        """Allow all changes. No other run can use this simulated cluster, so no lock is needed."""
 
     # -- cluster creation ----------------------------------------------------------------------------------------------
 
@@ -128,14 +128,14 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         return self._clock_now() - self._origin
 
     def _set_time_origin(self, at: float) -> None:
-        """Set the origin of :meth:`now` to the time ``at`` on the cluster's clock."""
+        """Make :meth:`now` count from the time ``at`` on the simulated cluster's clock."""
         self._origin = at
         self.start_time = EPOCH.timestamp() + at
 
     # -- observe ------------------------------------------------------------------------------------------------
 
     def previous_log(self, pod: str, lines: int) -> Reply:
-        """See :func:`harness.executor.previous_log`."""
+        """Return the last ``lines`` lines that the pod's previous container logged, like ``kubectl logs -p``."""
         with self.guard():
             log = self.machines.previous_log(pod)
         return Reply(0, "\n".join(log[-lines:])) if log is not None else Reply(1, "previous container not found")
@@ -235,7 +235,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         return NodeFiles(node, machine.file_names(), tuple(self._database_copies(machine)))
 
     def _database_copies(self, machine: Any) -> Iterator[DatabaseCopy]:
-        """Yield the state of the database files whose server has no leader or is not running."""
+        """Yield the Raft metadata of the machine's database files whose server has no leader or is not running."""
         raise NotImplementedError
 
     def _poll_objects(self) -> ObjectSnapshot:

@@ -34,7 +34,7 @@ BASELINE_PODS = 3
 
 @dataclass(slots=True)
 class ApplicationImpact:
-    """The measurements, in seconds.
+    """The effect of a change on application pods. All times are in seconds.
 
     Attributes:
         baseline_waits: The time from creating a pod until its status has an address, for pods before the change.
@@ -98,7 +98,7 @@ def measure_applications(executor: KindExecutor, node: str) -> Iterator[Applicat
             finally:
                 stopping.set()
             creating.result()
-        # An interruption only shows as a gap once a later request has been answered.
+        # Lost pings only show as a gap between two replies, so wait for one more reply before reading the log.
         count = len(read_replies())
         executor.wait(lambda: len(read_replies()) > count, TIMEOUT, "traffic between the pods to resume")
         impact.replies = read_replies()

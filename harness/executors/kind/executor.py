@@ -78,7 +78,8 @@ def run_lab_script(command: str, spec: ClusterSpec | None = None) -> str:
     variables = {}
     if spec is not None:
         variables = {"LAB_MEMBERS": str(spec.members), "LAB_SPARES": str(MAX_NODES - spec.members)}
-        if not lab_script.uses_chart():  # The chart determines the release and the placement.
+        # With the Helm chart, the chart itself determines the Kube-OVN release and how pods are placed on nodes.
+        if not lab_script.uses_chart():
             variables |= {"LAB_RELEASE": spec.versions.kube_ovn, "LAB_PLACEMENT": spec.placement}
             if spec.version_compatibility:
                 variables["LAB_VERSION_COMPATIBILITY"] = spec.version_compatibility
@@ -195,7 +196,8 @@ class KindExecutor(KubernetesExecutor):
 
     @property
     def timing(self) -> Timing:
-        # The servers share this machine, so late timers here mean that their votes and responses are late too.
+        # The servers run on this machine. If load delays this process's timers, it also delays their votes and
+        # responses, so allow more time for an election.
         base = super().timing
         return Timing(election=base.election + 2 * self._clock.max_lag, restart=base.restart, poll=1.0)
 
@@ -222,7 +224,7 @@ class KindExecutor(KubernetesExecutor):
     def _highest_row_number(self) -> int:
         """Return the highest number among the rows that an earlier test client wrote to nb."""
         rows_by_node = [self.rows(Database.NB, node.name) or frozenset() for node in self.view().labelled()]
-        # Real Kube-OVN has rows of its own in the same table.
+        # Count only the test client's rows (m1, m2, ...), because Kube-OVN writes to the same table.
         return max((int(row[1:]) for rows in rows_by_node for row in rows if re.fullmatch(r"m\d+", row)), default=0)
 
     def at_next_election(
@@ -253,7 +255,7 @@ class KindExecutor(KubernetesExecutor):
         try:
             pods = self._list_pods(f"app={app}")
         except OvnswapError:
-            return addresses  # Running pods keep the environment that they started with.
+            return addresses  # Use the cached addresses, because a running pod's environment cannot change.
         for item in pods:
             container = item["spec"]["containers"][0]
             if kube_objects.is_container_running(item, container["name"]) and not item["metadata"].get(

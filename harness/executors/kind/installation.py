@@ -1,4 +1,7 @@
-"""Choose how ovn-central is installed in the kind cluster: from the Kube-OVN chart, or from the offline image."""
+"""Choose how ovn-central is installed in the kind cluster: from the Kube-OVN Helm chart, or from the offline image.
+
+The offline image is ovnswap's own substitute for Kube-OVN, which ``ci/lab.sh`` builds locally.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,10 @@ class KindInstallation:
 
 
 def choose_installation() -> KindInstallation:
-    """Return the installation that the ``LAB_*`` variables request, or else the chart if this machine can run it.
+    """Return the installation that the ``LAB_*`` environment variables request.
+
+    If they request none, keep the installation of an existing kind cluster. For a new cluster, use the Helm chart if
+    this machine can run it, and the offline image otherwise.
 
     Raises :class:`BadInput` if the requested installation is unavailable. It is never silently replaced with the other
     kind of installation.

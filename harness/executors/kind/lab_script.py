@@ -26,11 +26,13 @@ INSTALL_VARIABLE = "LAB_INSTALL"
 OFFLINE, CHART = "lab", "kube-ovn"
 
 CHART_VARIABLES = ("LAB_CHART", "LAB_VALUES", "LAB_IMAGE")
-"""Variables that select the chart if ``INSTALL_VARIABLE`` is not set."""
+"""The environment variables that select the Helm chart if any of them is set and ``LAB_INSTALL`` is not."""
 
 SETUP_TIMEOUT = 2400
-"""The timeout for one command, in seconds. The script allows the chart 900 s to start, after it has uninstalled the
-previous one and loaded the image."""
+"""The timeout for one ``ci/lab.sh`` command, in seconds.
+
+One command may uninstall the previous Helm release, load the image, and then wait up to 900 s for Kube-OVN to start.
+"""
 
 MESSAGE_PREFIX = "lab: "
 
@@ -49,7 +51,11 @@ def cluster_name() -> str:
 
 
 def lab_directory() -> Path:
-    """Return the directory for the kubeconfig and the log: LAB_DIR, or one in the checkout or in the user's cache."""
+    """Return the directory for the kind cluster's kubeconfig and log.
+
+    This is LAB_DIR if it is set. The default is under ``.make`` in a source checkout, and otherwise in the user's
+    cache.
+    """
     if configured := os.environ.get("LAB_DIR"):
         return Path(configured).absolute()
     if requirements.LAB_SCRIPT.parents[1] == requirements.ROOT:

@@ -30,7 +30,8 @@ def describe_missing() -> str | None:
         problems.append("docker not found: sudo apt-get install docker.io")
     elif not _is_docker_running():
         problems.append("the Docker daemon is not running: start it")
-    # ci/lab.sh can install kind itself, so kind's absence only matters to a user who has to prepare the machine anyway.
+    # A missing kind binary alone is not a problem, because ci/lab.sh can install it. Mention it only if the user has to
+    # install other tools anyway.
     if problems and shutil.which(kind_binary()) is None:
         problems.append("kind not found: see https://kind.sigs.k8s.io/docs/user/quick-start/#installation")
     return "; ".join(problems) or None

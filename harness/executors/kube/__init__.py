@@ -6,11 +6,11 @@ Start with ``executor.py``, which combines the other modules. These details matt
 - REST requests and exec share one transport, which follows kubectl's rules for credentials, impersonation, proxies and
   TLS (``transport.py``; see ``docs/how-to/connect-to-a-cluster.md``).
 - In a cluster with more than 50 nodes, all nodes and their ovs-ovn pods are listed once (``list_cache.py``). Later
-  polls read the nodes involved in the change, and follow ovs-ovn through its DaemonSet status. Everything is listed
-  again only if that status makes no progress for five minutes, or counts pods on new nodes.
+  status checks read only the nodes involved in the change, and follow ovs-ovn through its DaemonSet status. Everything
+  is listed again only if that status makes no progress for five minutes, or counts pods on new nodes.
 - If the response to a change is lost, every member is queried before any further decision.
-- If the API server stays unreachable and a rollout that the run resumed cannot be paused again, the error message
-  reports that first.
+- If the API server stays unreachable, a run may be unable to pause a rollout that it resumed. The error message then
+  starts with that fact, because the rollout continues unattended.
 - A removed node's database files are renamed, not deleted. A temporary pod does this and is deleted afterwards
   (``node_directory.py``).
 

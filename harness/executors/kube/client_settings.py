@@ -1,7 +1,7 @@
 """Convert between a kubeconfig context and the ``Configuration`` of the Python package ``kubernetes``.
 
-ovnswap's own requests do not use these conversions. They support library code that reads ``Connection.settings`` or
-builds a ``Connection`` from its own ``Configuration``.
+ovnswap's own requests do not use these conversions. They support library code that reads ``ClusterConnection.settings``
+or builds a ``ClusterConnection`` from its own ``Configuration``.
 """
 
 from __future__ import annotations

@@ -97,7 +97,7 @@ def _parse(stdout: bytes, version: str) -> PluginOutput | None:
 
 
 def _cluster_info(cluster: KubeconfigEntry) -> dict[str, Any]:
-    """Return ``spec.cluster`` of the request, for plugins that set ``provideClusterInfo``."""
+    """Return ``spec.cluster`` of the ExecCredential that is passed to a plugin with ``provideClusterInfo`` set."""
     extensions = {item.get_string("name"): item.values.get("extension") for item in cluster.get_mappings("extensions")}
     info = {
         **{key: cluster.get_string(key) for key in ("server", "tls-server-name", "proxy-url")},

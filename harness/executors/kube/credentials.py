@@ -59,7 +59,8 @@ class Credentials:
     def renew(self, rejected: Credential) -> bool:
         """Replace a credential that the API server rejected. Return whether there is now a different one."""
         with self._lock:
-            if self._current is rejected:  # Otherwise, another thread has already renewed it.
+            # If the credential is no longer the rejected one, another thread has already renewed it.
+            if self._current is rejected:
                 self._context = self._context.reload()
                 self._current = self._load()
             return self._current != rejected
@@ -115,10 +116,10 @@ class Credentials:
             raise
 
     def _oidc_token(self) -> str:
-        """Return the ID token of the legacy ``oidc`` provider, and leave refreshing it to kubectl.
+        """Return the ID token of the legacy ``oidc`` auth provider. If it has expired, run kubectl to refresh it.
 
-        A refresh can invalidate the previous refresh token, so the new one must be saved in the kubeconfig. ovnswap
-        never writes that file.
+        A refresh can invalidate the previous refresh token, so the new one must be saved in the kubeconfig. kubectl
+        does that, whereas ovnswap never writes the kubeconfig.
         """
         context = self._context
         provider = context.user.get_mapping("auth-provider")
@@ -154,7 +155,8 @@ class Credentials:
 
 def _bearer_header(user: KubeconfigEntry, token: str) -> str:
     """Return the Authorization header for ``token``, or "" if the token is empty."""
-    if not (token.isascii() and token.isprintable()):  # HTTP libraries would quote the token in their error.
+    # Reject an invalid token here, because the HTTP library's own error message would reveal it.
+    if not (token.isascii() and token.isprintable()):
         raise user.invalid_entry_error(
             "the token contains a line break or another character that is invalid in an HTTP header"
         )

@@ -52,13 +52,11 @@ def find(api: ApiServerClient, uid: str, namespace: str | None) -> Installation:
     Raises :class:`Refused` if there is no installation, more than one, or one in an unsupported mode.
     """
     method = "list_stateful_set_for_all_namespaces" if namespace is None else "list_namespaced_stateful_set"
-    with suppress(
-        ApiRequestError
-    ):  # Without this permission, a hosted control plane is reported as a missing Deployment.
+    # With a hosted control plane, ovn-central is a StatefulSet, which ovnswap does not support. If StatefulSets cannot
+    # be listed, skip this check. Such a cluster then gets the "not found" error below.
+    with suppress(ApiRequestError):
         if items := api.request("apps", method, *filter(None, [namespace]), field_selector=_NAME_SELECTOR)["items"]:
-            raise hosted_control_plane_error(
-                items[0]["metadata"]["namespace"]
-            )  # A hosted control plane uses a StatefulSet.
+            raise hosted_control_plane_error(items[0]["metadata"]["namespace"])
     deployments = _list_deployments(api, namespace)
     if not deployments:
         where = f"namespace {namespace}" if namespace else "any readable namespace"
@@ -87,6 +85,7 @@ def _list_deployments(api: ApiServerClient, namespace: str | None) -> list[Objec
             deployments += _list_deployments(api, name)
         except Refused as error:
             errors.append(error)
-    if len(errors) == len(CANDIDATE_NAMESPACES):  # No namespace was readable, so Kube-OVN may still be installed.
+    # If no namespace was readable, report the permission error instead of claiming that Kube-OVN is not installed.
+    if len(errors) == len(CANDIDATE_NAMESPACES):
         raise errors[0]
     return deployments

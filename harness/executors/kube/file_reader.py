@@ -1,4 +1,4 @@
-"""Read the Raft metadata of database files in a container, and report each file as read, damaged or unread."""
+"""Read the Raft metadata of database files in a container, and tell damaged files from those that were not read."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from harness.cluster.file_reading import FileReading, parse_reading
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
-# The script prints ovsdb-tool's exit status through the same grep as its output. If grep fails, the status is missing
-# too, so the file is not mistaken for a fully read one. Errors go to stderr, because on stdout they could appear in the
-# middle of a buffered line.
+# For each file, this script prints the metadata and then ovsdb-tool's exit status. Both pass through the same grep. If
+# grep fails, the exit status is therefore missing, and partial output is not mistaken for complete output. Errors go to
+# stderr, because on stdout they could appear in the middle of a buffered line.
 READ_FILES_SCRIPT = (
     FREE_MEMORY_SCRIPT
     + LIMIT_MEMORY_SCRIPT

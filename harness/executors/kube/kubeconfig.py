@@ -147,7 +147,8 @@ class Context:
         Keep the current credentials if the files are unreadable, or if the context now has another server, user or
         impersonation. A run must not switch clusters or roles.
         """
-        if not self.files or not all(file.is_file() for file in self.files):  # A pipe can be read only once.
+        # Do not reload a kubeconfig that came from a pipe, because a pipe can be read only once.
+        if not self.files or not all(file.is_file() for file in self.files):
             return self
         try:
             new = _select_context(self.files, self.name, self.source)
@@ -231,7 +232,8 @@ def _parse(file: Path) -> KubeconfigEntry:
         except ValueError:
             values = next(yaml.safe_load_all(content), None)
     except (yaml.YAMLError, ValueError, RecursionError) as error:
-        mark = getattr(error, "problem_mark", None)  # PyYAML's own message quotes the line, which can hold a token.
+        # Report only the line number. PyYAML's own message quotes the line, which can contain a token.
+        mark = getattr(error, "problem_mark", None)
         raise invalid("invalid YAML" + (f" at line {mark.line + 1}" if mark else "")) from None
     if not isinstance(values, dict | None):
         raise invalid("it is not a YAML mapping")

@@ -93,9 +93,10 @@ def read_holder_and_runs(api: ApiServerClient, namespace: str) -> tuple[LeaseHol
 
 
 def request_stop(api: ApiServerClient, namespace: str, run_id: str, who: str) -> None:
-    """Request that run ``run_id`` stop at its next safe point.
+    """Request that run ``run_id`` stop at the next step after which the cluster can safely be left as it is.
 
-    Raises :class:`BadInput` if that run does not hold the lock.
+    The request is an annotation on the Lease, and ``who`` is the requesting user. Raises :class:`BadInput` if that run
+    does not hold the lock.
     """
     for _ in range(5):
         item, _holds = _require_holder(api, namespace, run_id)
@@ -190,7 +191,7 @@ class LeaseLock:
         for attempts_left in reversed(range(5)):
             item = self._api.find("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
             holder = _parse_holder(item, self._api)
-            # An earlier attempt succeeded, but its response was lost.
+            # If this run is the holder, an earlier attempt succeeded but its response was lost.
             is_own_lease = sent and holder is not None and holder.run_id == self.run_id
             previous = previous if is_own_lease else holder
             if (
@@ -199,7 +200,8 @@ class LeaseLock:
                 and not _has_exited(previous)
                 and ((previous.is_valid and not outwait_holder) or self._is_renewed(previous))
             ):
-                # The Lease only appears expired because of clock skew.
+                # The holder still renews the Lease. If it looks expired, the cause is clock skew, so do not describe it
+                # as expired in the error.
                 previous = previous if previous.is_valid else replace(previous, seconds_since_renewal=0.0)
                 raise Locked(
                     f"the cluster is locked by {previous.describe()}",
@@ -234,12 +236,12 @@ class LeaseLock:
         return False
 
     def _write(self, item: Object | None, *, taken_over: bool = False) -> None:
-        """Create the Lease, or replace the version ``item``. Raises :class:`ApiRequestError`, with status 409 on a
-        conflict.
+        """Write this run to the Lease as its holder. Replace the version ``item``, or create the Lease without one.
+
+        ``taken_over`` increments ``leaseTransitions``. Raises :class:`ApiRequestError`, with status 409 on a conflict.
         """
-        started = (
-            _monotonic_time()
-        )  # Read the clock first, because the machine may be suspended before the response arrives.
+        # Count the Lease's validity from before the request, because this machine may be suspended while it waits.
+        started = _monotonic_time()
         facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": current_user()}
         annotations = {
             _ANNOTATION_PREFIX + key: value
@@ -300,9 +302,10 @@ class LeaseLock:
             self.check()
 
     def is_taken_over(self) -> bool:
-        """Check whether another run holds the Lease, or has held it and changed the cluster since this run lost it.
+        """Check whether another run holds the Lease now, or has held it and changed the cluster since this run lost it.
 
-        Raises :class:`ApiRequestError` if the API server does not respond, as during a network partition.
+        The second case is detected by an unknown run in the Lease's run history. Raises :class:`ApiRequestError` if the
+        API server does not respond, as during a network partition.
         """
         if self._loss_reason is None and _monotonic_time() - self._renewed_at <= TTL - RENEW_INTERVAL / 2:
             return False

@@ -1,8 +1,9 @@
 """A cache for clusters that are too large to list every two seconds: 2,000 nodes and their pods take 45 MB.
 
-All objects are listed once. Later polls read only the Deployments' pods and the nodes involved in the change. The other
-nodes and the DaemonSet pods, such as ovs-ovn, come from the cache. A DaemonSet rollout is tracked through its status.
-No decision about a database depends on cached data.
+A run polls the cluster state repeatedly while it waits. The first poll lists all objects. Later polls read only the
+Deployments' pods and the nodes involved in the change. The other nodes and the DaemonSet pods, such as ovs-ovn, come
+from the cache. A DaemonSet rollout is tracked through the DaemonSet's status. No decision about a database depends on
+cached data.
 """
 
 from __future__ import annotations
@@ -18,12 +19,12 @@ from harness.executors.backend import ObjectApi
 from harness.executors.base import ObjectSnapshot
 
 MAX_UNCACHED_NODES = 50
-"""The largest number of nodes for which every poll lists all objects, which takes fewer requests than using the cache.
-"""
+"""The largest number of nodes for which the cache is not used. For few nodes, listing takes fewer requests."""
 
 STALL_TIMEOUT = 300.0
-"""The time after which an incomplete, unchanged DaemonSet status forces a full list, in seconds. A node may have
-failed.
+"""The time for which a DaemonSet rollout may make no progress before all objects are listed again, in seconds.
+
+The rollout may be stuck on a failed node that the cache still shows as Ready.
 """
 
 
@@ -47,9 +48,11 @@ class LargeClusterCache:
     ) -> ObjectSnapshot | None:
         """Complete the partial snapshot ``part`` with cached objects. Return None if everything must be listed again.
 
-        ``part`` contains the labeled nodes and the Deployments' pods. The nodes in ``named`` are read again. This
-        method adds nodes to ``named`` if they are involved in ovn-central or have one of the member addresses
-        ``hosts``.
+        ``part`` contains the nodes with ovn-central's label and the Deployments' pods. ``hosts`` are the addresses of
+        the Raft members. ``named`` is the set of nodes to read from the API server instead of the cache.
+
+        This method extends ``named`` with the nodes that have the label, run ovn-central, or have an address in
+        ``hosts`` or NODE_IPS.
         """
         central = next(
             (workload.env.get("NODE_IPS", "") for workload in part.workloads if workload.name == CENTRAL), ""
@@ -75,9 +78,11 @@ class LargeClusterCache:
         )
 
     def track_restart(self, pod: str) -> bool:
-        """Record that ``pod`` is about to be deleted. Return False if its DaemonSet has already replaced it.
+        """Prepare for the deletion of ``pod``, and return whether the caller still needs to delete it.
 
-        For a DaemonSet pod, each poll reads the pods on its node until the replacement is Ready.
+        The name of a DaemonSet pod comes from the cache and may be outdated. The pods on its node are therefore read
+        again, and the result is False if the pod no longer exists. :meth:`merge_into` then keeps rereading that node's
+        pods until the replacement is Ready.
         """
         if (agent := self._daemon_pods.get(pod)) is None or agent.node is None:
             return True
@@ -90,16 +95,17 @@ class LargeClusterCache:
         old = [pod for pod in self._daemon_pods.values() if pod.app == daemon.app and not self._is_new(pod)]
         if self._restarting or daemon == self._listed_daemons.get(daemon.app):
             return True
-        # Outdated pods that are not in the cache must be on new nodes.
+        # The cache has no outdated pod on a Ready node. If the status counts more outdated pods than the cache has,
+        # they must be on new nodes, which only a full list can find.
         if not any(self._is_up(pod.node) for pod in old):
             changed = daemon.app not in self._listed_daemons or daemon.env != self._listed_daemons[daemon.app].env
             return not changed or daemon.replicas - daemon.updated <= len(old)
         if daemon.updated == daemon.ready == daemon.replicas:
             item = self._objects.find("DaemonSet", self._namespace, daemon.name)
-            # Otherwise, the status describes the old template.
+            # Check the full object, because the pod counts above may still describe the previous template.
             if item is not None and kube_objects.is_rolled_out(item):
                 new = (replace(pod, env=daemon.env, phase="Running", ready=True, terminating=False) for pod in old)
-                # Each entry represents its replacement pod, whose name is not needed.
+                # Mark the cached pods as updated instead of listing their replacements. They keep their old names.
                 self._daemon_pods |= {pod.name: pod for pod in new}
         return now - self._status_changed < STALL_TIMEOUT
 

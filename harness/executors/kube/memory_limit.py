@@ -18,13 +18,18 @@ case $max in
     ;;
 esac
 """
-"""Sets ``free`` to the KiB left in the container's cgroup (version 1 or 2) or on the node, whichever is less. Errors
-are discarded because only the files of one cgroup version exist."""
+"""A shell fragment that sets ``$free`` to the KiB left in the container's cgroup or on the node, whichever is less.
+
+It reads the files of both cgroup v1 and v2. Errors are discarded because only the files of one version exist.
+"""
 
 LIMIT_MEMORY_SCRIPT = """if [ -n "$free" ]; then
   ulimit -c 0
   ulimit -v "$((free > 4 ? free * 3 / 4 : 1))" 2>/dev/null || true
 fi
 """
-"""Limits each later command to three quarters of ``free``, so that it fails instead of triggering the OOM killer.
-``ulimit`` fails only if a lower limit is already in force."""
+"""A shell fragment that limits each later command to three quarters of ``$free`` (see :data:`FREE_MEMORY_SCRIPT`).
+
+A command that needs more memory then fails instead of triggering the OOM killer. A failure of ``ulimit`` is ignored,
+because it means that a lower limit is already in force.
+"""

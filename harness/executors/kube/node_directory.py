@@ -43,15 +43,20 @@ RESERVED_LIFETIME = 4 * 3600
 """The lifetime of a helper pod that is reserved for a whole recovery, which converts and reads several databases."""
 
 DATA_PLANE_APPS = ("ovs", "ovs-dpdk")
-"""The ``app`` labels of the pods in which ovsdb-tool never runs. An OOM kill there interrupts the node's traffic, and a
-privileged container may not see its own memory limit."""
+"""The ``app`` labels of the ovs-ovn pods, in which ovnswap never runs ovsdb-tool.
+
+ovsdb-tool can need a lot of memory, and an OOM kill in these pods interrupts the node's traffic. It cannot be limited
+reliably either, because a privileged container may not see its own memory limit.
+"""
 
 LIST_SCRIPT = """if [ -d "$1" ]; then ls -1A "$1" || exit; fi
 cd "${1%/*}/" || exit
 for file in "${1##*/}".removed-*/ovn?b_db.db; do [ ! -e "$file" ] || echo "$file"; done
 """
-"""Lists the directory, and the database files in the ``.removed-*`` sibling directories that earlier releases created.
-The names of those files include their directory.
+"""A script that lists the database directory ``$1``.
+
+Earlier ovnswap releases moved database files to sibling directories named ``*.removed-*``. The script also lists those
+files, each with its directory.
 """
 SET_ASIDE_SCRIPT = """set -e
 cd "$1"
@@ -64,10 +69,12 @@ for name in "$@"; do
 done
 sync -f . 2>/dev/null || sync
 """
-# This script converts the old file, keeps it under a second name, and only then replaces it with the new file. Before
-# that, it briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster fails, and
-# Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join the lost
-# members. A power failure can truncate the last record. Servers skip such a record but ovsdb-tool rejects it, so the
+# This script creates a new single-server cluster from the data in an old database file. It keeps the old file under a
+# second name, and only then moves the new file into place.
+# Before that, it briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster
+# fails, and Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join
+# the lost members.
+# A power failure can truncate the old file's last record. Servers skip such a record but ovsdb-tool rejects it, so the
 # script retries without it.
 BOOTSTRAP_SCRIPT = """set -e
 cd "$1"
@@ -125,7 +132,7 @@ class NodeDirectories:
     def inspect(self, node: str, pods: list[Object], should_read: Callable[[str], bool]) -> NodeFiles:
         """List the directory and read the database files that ``should_read`` selects by name.
 
-        Every failure is returned as a problem, so an unreadable file or directory never looks like an empty one.
+        Failures are returned in ``NodeFiles.problems``, so an unreadable file or directory never looks empty.
         """
         failed = FileState.UNREAD if self._may_create else FileState.DEFERRED
         result = self._run_in_existing_pod(node, pods, LIST_SCRIPT, (), COMMAND_TIMEOUT)
@@ -182,7 +189,11 @@ class NodeDirectories:
     def _modify_files(
         self, node: str, operation: str, reason: str, script: str, *arguments: str, timeout: float = COMMAND_TIMEOUT
     ) -> ExecResult:
-        """Run a script that changes the directory. ``reason`` explains what is unknown if the response is lost."""
+        """Run a script that changes the node's database directory, in a helper pod.
+
+        Raises :class:`Inconclusive` if the response is lost. ``operation`` and ``reason`` are the subject and the
+        explanation in that error.
+        """
         self._guard()
         result = self._run_in_new_pod(node, script, arguments, timeout)
         if result.is_outcome_unknown:
@@ -268,7 +279,7 @@ class NodeDirectories:
                 del self._reserved[node]
 
     def _run_in_new_pod(self, node: str, script: str, arguments: Sequence[str], timeout: float) -> ExecResult:
-        """Run ``script`` in the node's reserved helper pod, or in a temporary one if that is missing."""
+        """Run ``script`` in the helper pod that :meth:`reserve_pod` keeps on the node, or else in a temporary one."""
         directory = self._installation.directory.rpartition("/")[2]
         command = ["sh", "-c", script, "sh", f"/node/{directory}", *arguments]
         if (reserved := self._reserved.get(node)) is not None:
@@ -284,7 +295,8 @@ class NodeDirectories:
 
     def _exec(self, container: ContainerRef, command: Sequence[str], timeout: float) -> ExecResult:
         result = pod_exec.run(self._api, container, command, timeout)
-        if result.verdict is ExecOutcome.NOT_STARTED:  # The kubelet reports Running shortly before exec works.
+        # Retry once, because the kubelet reports Running shortly before exec works.
+        if result.verdict is ExecOutcome.NOT_STARTED:
             time.sleep(2 * RETRY_DELAY)
             result = pod_exec.run(self._api, container, command, timeout)
         return result
@@ -308,7 +320,8 @@ class NodeDirectories:
     def _create_helper_pod(self, node: str, lifetime: int, **options: str) -> str:
         """Create a helper pod, retrying transient errors, and return its name."""
         name, namespace = f"ovnswap-files-{time.time_ns() % 10**12:012d}", self._installation.namespace
-        name += f"-{len(self._reserved)}" if self._reserved else ""  # The clock may not have advanced.
+        # Add a suffix, because a reserved pod would have the same name if the clock has not advanced since.
+        name += f"-{len(self._reserved)}" if self._reserved else ""
         central = self._api.find("apps", "read_namespaced_deployment", CENTRAL, namespace)
         template = central["spec"]["template"]["spec"] if central is not None else {}
         parent = self._installation.directory.rpartition("/")[0] or "/"

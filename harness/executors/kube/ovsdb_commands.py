@@ -44,8 +44,8 @@ _APPCTL_SCRIPT = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 12
 
 # This script runs all queries for a server in one exec. A server with damaged storage reports a healthy cluster/status,
 # so the storage status is queried too. Old OVS releases reject that query with exit code 2. Any other failure leaves
-# the storage state unknown, and fails the script. A server whose file was replaced keeps using the unlinked old file
-# until it exits.
+# the storage state unknown, and fails the script. The script also checks whether the file was replaced with a
+# standalone database. The server would not notice that, because it keeps using the unlinked old file until it exits.
 _STATUS_SCRIPT = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
 "$p" -T "$1" -t "$2" cluster/status "$3" || exit
 storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
@@ -56,8 +56,9 @@ esac
 echo "$storage"
 """
 
-# Copies are stored next to the database (see command_lines.copy_database_out in the steps). $1 is their directory.
-# They take $size KiB, and the same amount must remain free. The space check is skipped if df is missing.
+# This fragment creates the temporary directory $1 for a copy of the database, and removes it on exit. The directory is
+# next to the database (see command_lines.copy_database_out in the steps). The copy takes $size KiB, and the same amount
+# must remain free. The space check is skipped if df is missing.
 _CHECK_DISK_SPACE = """set -e
 if [ "$(df -B 2K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then
   echo "not enough disk space for a copy of $size KiB in /etc/ovn" >&2
@@ -70,11 +71,12 @@ trap 'rm -rf "$1"' EXIT
 """
 
 NO_MEMORY, NO_GUNZIP = 75, 76
-"""Exit codes of the scripts below."""
+"""The exit codes of the backup script if memory is short, and of the restore script if gunzip is missing."""
 _OUT_OF_MEMORY = (NO_MEMORY, 134, 137, 139)
 """Exit codes that indicate a lack of memory: ``NO_MEMORY``, or ovsdb-tool dying from SIGABRT, SIGKILL or SIGSEGV."""
 
-# Skip a conversion that is expected to fail, because it would only put the container under memory pressure.
+# Converting a clustered database file to a standalone backup takes about seven times the file's size in memory. Exit
+# early if less is free, because the attempt would fail and only put the container under memory pressure.
 CHECK_MEMORY = f"""{FREE_MEMORY_SCRIPT}
 if [ "$free" -lt "$((7 * size))" ] 2>/dev/null; then
   echo "not enough memory to convert the database: $((7 * size)) KiB required, $free KiB free" >&2
@@ -82,10 +84,12 @@ if [ "$free" -lt "$((7 * size))" ] 2>/dev/null; then
 fi
 """
 
-# Some images lack gzip. The checksum reveals a failure anywhere in the pipes.
+# Defines pack, which encodes a backup for transfer, and compresses it if the image has gzip. The exit codes in the pipe
+# are not checked, because the receiver verifies a checksum.
 _COMPRESS_SCRIPT = "pack() { if command -v gzip >/dev/null; then gzip -c; else cat; fi | base64; }"
 
-# The file is named after the process, so a concurrent backup can make this one fail, but cannot replace its data.
+# The temporary file's name includes the shell's PID. A concurrent backup can therefore make this one fail by deleting
+# the directory, but cannot replace its data.
 _BACKUP_SCRIPT = f"""size=$(du -k "$2" | cut -f 1)
 {CHECK_MEMORY}
 {LIMIT_MEMORY_SCRIPT}
@@ -96,8 +100,9 @@ sha256sum < "$1/backup.$$"
 pack < "$1/backup.$$"
 """
 
-# Streams the clustered file in constant memory. The server only appends to it, so a prefix is a consistent log. If a
-# compaction replaces the file meanwhile, the length or the checksum does not match.
+# This script streams the clustered file without converting it, in constant memory. The server only appends to the file,
+# so its first $length bytes are a consistent log. If a compaction replaces the file during the transfer, the receiver
+# detects that from the length or the checksum.
 _BACKUP_CLUSTERED = f"""set -e
 {_COMPRESS_SCRIPT}
 length=$(wc -c < "$1")
@@ -105,7 +110,8 @@ echo "$(head -c "$length" "$1" | sha256sum) $length"
 head -c "$length" "$1" | pack
 """
 
-# An exec cannot signal the end of its input, so the length is passed. $6 is "gzip" if the input is compressed.
+# This script restores a backup that it reads from stdin. An exec cannot signal the end of its input, so $3 gives the
+# length in bytes. $6 is "gzip" if the input is compressed.
 _RESTORE_SCRIPT = f"""size=$2
 {FREE_MEMORY_SCRIPT}
 {LIMIT_MEMORY_SCRIPT}
@@ -152,7 +158,7 @@ def start_status_query(
 
 
 def to_report(node: str, database: Database, result: ExecResult) -> Report:
-    """Return the server's status, its error, or the reason why it could not be queried."""
+    """Convert the result of a status query to a report that holds the server's parsed status or an error message."""
     if not result.ok:
         return Report(node, database, None, strip_tool_output(result.text), query_failed=result.query_failed)
     text, _, storage = result.stdout_text.partition("\nstatus: ")
@@ -192,11 +198,11 @@ def run(api: ApiServerClient, container: ContainerRef, *command: str) -> Reply:
 def backup(
     api: ApiServerClient, container: ContainerRef, database: Database, path: Path, scratch: str = COPY_DIRECTORY
 ) -> Reply:
-    """Copy the database to the standalone file ``path`` and verify its checksum.
+    """Copy the database to the local file ``path`` in standalone format, and verify its checksum.
 
-    If the container lacks the memory for the conversion, the clustered file is copied and converted on this machine.
-    If that is not possible either, ``path`` is the clustered file, which holds the same data. ``scratch`` is the
-    name of the temporary directory in the container.
+    ovsdb-tool converts the clustered file to that format in the container. If the container lacks the memory, the
+    clustered file is copied and converted on this machine. If that is not possible either, ``path`` is the clustered
+    file, which holds the same data. ``scratch`` is the name of the temporary directory in the container.
     """
     file = f"/etc/ovn/{database.file}"
     result = pod_exec.run(

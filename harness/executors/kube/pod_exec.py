@@ -26,7 +26,7 @@ from harness.executors.kube.api import ApiRequestError, ApiServerClient, one_lin
 STDIN, STDOUT, STDERR, STATUS = 0, 1, 2, 3
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 
-# The API server, the kubelet and the container runtimes report these cases only as text.
+# Matches the errors for a command that never started. Kubernetes and the container runtimes have no code for that case.
 _NOT_STARTED = re.compile(r"executable file not found|no such file or directory|container not found|not running", re.I)
 
 _NOT_EXECUTABLE = (126, 127)
@@ -52,7 +52,7 @@ class ExecOutcome(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ExecResult:
-    """The result of an exec. ``code`` is None unless the command's own exit code is known, and ``error`` explains why.
+    """The result of an exec. If the command's exit code is unknown, ``code`` is None and ``error`` gives the reason.
 
     ``container_stopped`` is True if Kubernetes reported that the pod or its container no longer runs.
     """
@@ -78,7 +78,7 @@ class ExecResult:
 
     @property
     def is_outcome_unknown(self) -> bool:
-        """Whether the command's outcome is unknown."""
+        """Whether the command may or may not have run, because the exec timed out or its connection failed."""
         return self.verdict in (ExecOutcome.BROKEN, ExecOutcome.TIMEOUT)
 
     @property

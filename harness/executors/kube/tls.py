@@ -19,9 +19,8 @@ _PEM_CERTIFICATE_PATTERN = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END C
 def read_ca_certificates(context: Context) -> str:
     """Return the cluster's CA certificates in PEM format, or "" if the kubeconfig names none."""
     content = context.cluster.read_pem("certificate-authority").decode(errors="replace")
-    certificates = _PEM_CERTIFICATE_PATTERN.findall(
-        content
-    )  # The ssl module rejects non-ASCII comments between certificates.
+    # Extract only the certificates, because the ssl module rejects non-ASCII comments between them.
+    certificates = _PEM_CERTIFICATE_PATTERN.findall(content)
     if content and not certificates:
         raise context.cluster.invalid_entry_error("certificate-authority contains no PEM certificate")
     return "\n".join(certificates)

@@ -51,8 +51,9 @@ class Transport:
         self._certificate, self._pools = credential.certificate, self._create_pools(credential)
 
     def request(self, method: str, url: str, headers: Mapping[str, str], **options: Any) -> urllib3.BaseHTTPResponse:
-        """Send a REST request, like ``urllib3.PoolManager.request``. Raises ``ApiRequestError`` without a
-        credential.
+        """Send a REST request, like ``urllib3.PoolManager.request``.
+
+        Raises ``ApiRequestError`` if no credential can be obtained.
         """
 
         def send() -> tuple[Credential, urllib3.BaseHTTPResponse]:
@@ -179,7 +180,8 @@ class Transport:
             if importlib.util.find_spec("socks") is None:
                 raise BadInput(f"the proxy {self.proxy.url} requires PySocks", todo=extras.install_command("kube"))
         elif not self.context.is_tls and (self._impersonation or self.proxy.scheme == "https"):
-            # urllib3 does not tunnel plain HTTP, and it merges repeated headers when it forwards a request.
+            # urllib3 forwards plain HTTP through a proxy without a tunnel. It then merges repeated headers, such as
+            # Impersonate-Group, which would change the identity.
             why = "an http:// server cannot be combined with an HTTPS proxy, or with a proxy and impersonation"
             seen = f"context {self.context.name} is not supported through the proxy {self.proxy.url}"
             raise BadInput(seen, why=why, todo="use the API server's https:// URL")

@@ -45,7 +45,7 @@ FULL_READ_INTERVAL = 10.0
 class ServerConnection:
     """A connection to any server that has a leader. It switches servers if the current server loses its leader.
 
-    A server is skipped if ``fresh`` rejects its log index.
+    ``fresh`` receives a server's log index, and returns False if the server is too far behind to be used.
     """
 
     requires_leader: ClassVar[bool] = False
@@ -140,7 +140,7 @@ class ProcessClient:
         self._reads = {database: MonotonicReads(database) for database in DATABASES}
 
     def start(self, *, sparing: bool = False) -> None:
-        """Start a new history. Row numbers continue from the previous history.
+        """Discard the recorded writes and start the client's threads. Row numbers continue where they left off.
 
         ``sparing`` would allow the client to skip writes that are certain to succeed. It has no effect here, because
         that is never certain with real servers.
@@ -186,8 +186,10 @@ class ProcessClient:
 
     @contextmanager
     def _connection(self, database: Database, *, writes: bool = False) -> Iterator[ServerConnection]:
-        """Yield a connection to the leader if ``writes`` is true, or else to a server that is not behind the last
-        read.
+        """Yield a connection for writing or reading ``database``.
+
+        If ``writes`` is true, only the leader is used. Otherwise, any server is used whose log index is at least that
+        of the previous read.
         """
         where = database, self._new_socket, lambda: self._client_addresses(database), self._scale
         server = LeaderConnection(*where) if writes else ServerConnection(*where, self._reads[database].is_fresh)

@@ -123,7 +123,10 @@ class Workers:
         self._jobs.put(job)
 
     def run_all(self, questions: Sequence[Callable[[], T]]) -> list[T]:
-        """Run the queries concurrently and return their results in order. If any fail, raise the first one's error."""
+        """Call the functions ``questions`` concurrently, and return their results in order.
+
+        If any of them fail, raise the exception of the first one in the list that failed.
+        """
         futures: list[Future[T]] = [Future() for _ in questions]
         for query, future in zip(questions, futures, strict=True):
             self.run(partial(run_into_future, query, future))

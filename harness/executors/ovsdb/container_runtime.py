@@ -84,7 +84,7 @@ class ProcessRuntime(BaseRuntime[ProcessMachine, ProcessContainer]):
         self.environment.workers.run(run)
 
     def query_flags(self, pod: Pod, done: Callable[[LeaderFlags | None], None]) -> None:
-        """Query the pod's leadership flags for the leader checker, and pass them to ``done``."""
+        """Query whether the pod has the nb leader, the sb leader and the active northd, and pass that to ``done``."""
         container = self.containers.get(pod.name)
         if container is None:
             done(None)

@@ -27,9 +27,9 @@ class Format(Enum):
 class DatabaseLog:
     """The metadata of a database file. Fields other than ``format`` and ``name`` apply only to clustered databases.
 
-    ``servers`` maps full server IDs to addresses, for the configuration that the server would use. That is the latest
-    configuration in the snapshot or in an untruncated entry, whether committed or not. ``joined`` is False if the
-    server has not yet joined a cluster.
+    ``servers`` maps full server IDs to addresses. It is the latest Raft configuration in the file, whether committed or
+    not, because a server would use that one. ``sid`` and ``cid`` are the server and cluster IDs. ``joined`` is False if
+    the server has not yet joined a cluster, and ``left`` is True if it has left its cluster.
     """
 
     format: Format

@@ -23,7 +23,9 @@ from harness.executors.ovsdb import requirements
 from harness.executors.ovsdb.spawner import Spawner
 
 FULL_DISK_FILE_LIMIT = 64
-"""The size limit for a new file on a full disk, in bytes. It allows a pidfile, which is on another disk in production.
+"""The size limit for a new file on a simulated full disk, in bytes.
+
+It is not zero because a server must still write its pidfile, which is on another disk in production.
 """
 
 ATTACH_TIMEOUT = 10.0
@@ -85,7 +87,7 @@ class FaultyDisk:
         return sum(path.read_text(errors="replace").count(FILE_TOO_LARGE_MESSAGE) for path in logs)
 
     def record_tool_error(self, description: str) -> None:
-        """Record a rejected write if the tool output ``description`` reports one."""
+        """Count a rejected write if ``description``, the error output of a tool, shows that it hit the size limit."""
         if self.full and "File too large" in description:
             path = self._log / f"refused-{time.monotonic_ns()}"
             path.write_text(f"{FILE_TOO_LARGE_MESSAGE}\n")
@@ -129,13 +131,16 @@ class FaultyDisk:
                 time.sleep(0.005)
 
     def count_delayed_syncs(self) -> int:
-        """Return the number of delayed syncs."""
+        """Return the number of fsync calls that the slow-disk fault has delayed."""
         return sum(path.read_text(errors="replace").count("(DELAYED)") for path in self._log.glob("syncs-*"))
 
     # -- lost writes ---------------------------------------------------------------------------------------------------
 
     def start_losing_writes(self) -> bool:
-        """Save the files, so that a power failure discards later writes. Return False if already active."""
+        """Start the lost-writes fault by saving the files that :meth:`lose_power` will restore.
+
+        Return False if the fault is already active.
+        """
         if self._saved_files is not None:
             return False
         self._saved_files = {path.name: path.read_bytes() for path in self._files()}

@@ -1,7 +1,7 @@
 """Trigger an action after a real server wins an election, but before selected nodes learn of the new leader.
 
 The new leader sends its first entry less than a millisecond after the votes, so a packet filter is installed in
-advance. On the selected nodes, it passes votes but drops every ``handle_append_request`` that is not from the current
+advance. On the selected nodes, it passes votes but drops every ``append_request`` message that is not from the current
 leader. TCP retransmits the dropped packets, so they are delayed rather than lost.
 """
 
@@ -17,7 +17,10 @@ POLL_INTERVAL = 0.02
 
 @dataclass(frozen=True, slots=True)
 class AppendFilter:
-    """A filter that drops append requests. ``leaders`` maps each Raft port to the exempt sender, or "" for none."""
+    """A packet filter that drops Raft append requests, except those from the current leader.
+
+    ``leaders`` maps each Raft port to the current leader's address, or to "" if there is no leader.
+    """
 
     leaders: Mapping[int, str]
 
@@ -37,7 +40,7 @@ class AppendFilter:
 class ElectionTrigger:
     """A thread that calls ``act`` as soon as ``elected()`` returns true.
 
-    It always calls ``hear`` before exiting, to remove the packet filter.
+    ``hear`` is the callback that removes the packet filter. The thread always calls it before exiting.
     """
 
     def __init__(self, elected: Callable[[], bool], act: Callable[[], None], hear: Callable[[], None]) -> None:

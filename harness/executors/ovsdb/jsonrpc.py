@@ -140,9 +140,9 @@ def send_control_command(path: Path, command: str, *arguments: str, timeout: flo
 
 
 MARKER_TABLE = "Address_Set"
-"""The table for the test client's rows (markers).
+"""The table into which the test client inserts its rows, which are called markers.
 
-northd copies its rows from nb to sb under the same name, and generates no flows for them.
+northd copies each row of this table from nb to sb under the same name, and generates no flows for it.
 """
 
 

@@ -197,7 +197,8 @@ class ContainerProcesses:
 
     def start(self, command: Sequence[str], *, log: str) -> subprocess.Popen[bytes]:
         """Start a daemon and redirect its output to the file ``log``. Raises :class:`Over` or OSError."""
-        if self._killed:  # The log file may already belong to the next container.
+        # Check before opening the log file, because that would truncate the log of the next container.
+        if self._killed:
             raise Over
         with (self._host.log / log).open("wb") as log_file:
             return self._add(command, stdout=log_file, stderr=log_file, directory=self._host.root)

@@ -20,7 +20,7 @@ from harness.executors.ovsdb.packet_delay import NFQUEUE_NUMBER, DelayQueue
 from harness.executors.ovsdb.spawner import Spawner
 
 SUBNET = "10.88.0"
-"""The subnet for the hub, and for the IPv4 substitutes of IPv6 node addresses."""
+"""The subnet for the address of the bridge, and for the IPv4 addresses that stand in for IPv6 node addresses."""
 
 _RAFT_PORTS_MATCH = "-p tcp -m multiport --ports " + ",".join(str(database.raft_port) for database in DATABASES)
 _DROP_MATCH = f"{_RAFT_PORTS_MATCH} -m statistic --mode nth --every 3 --packet 0 -j DROP"
@@ -35,7 +35,7 @@ class NamespaceNetwork(HostNetwork):
     """
 
     def __init__(self, spawner: Spawner, addresses: Sequence[str]) -> None:
-        """Create the hub. Raises OSError if namespaces or bridges cannot be created.
+        """Create the hub namespace, which holds the bridge. Raises OSError if namespaces or bridges are unavailable.
 
         If packet filters are unavailable, the network works but does not support partitions.
         """
@@ -43,7 +43,7 @@ class NamespaceNetwork(HostNetwork):
         candidates = (f"{SUBNET}.{number}" for number in range(1, 255))
         free = (address for address in candidates if address not in addresses)
         hub = next(free)
-        # The packet filters support only IPv4.
+        # Give each IPv6 node an IPv4 address instead, because the packet filters support only IPv4.
         self._substitutes = {address: next(free) for address in addresses if ":" in address}
         self._free = iter(addresses)
         self._spawner = spawner
@@ -96,7 +96,7 @@ class NamespaceNetwork(HostNetwork):
 
     @cached_property
     def supports_delay(self) -> bool:
-        """Whether packet delay and loss are supported. This is tested once in the hub, with both rules and a queue."""
+        """Whether the kernel supports packet delay and loss. This is tested once, by loading both iptables rules."""
         try:
             self._load_rules(CLIENT, [_LOSS_RULE, _DELAY_RULE])
             with linux.enter_netns(self._namespaces[CLIENT], self._home):

@@ -29,8 +29,9 @@ class HostNetwork:
     """
 
     supports_partitions = False
-    """Whether :meth:`cut` is supported, and whether a powered-off node can drop packets instead of refusing
-    connections.
+    """Whether this network can drop packets silently.
+
+    :meth:`cut` requires that. Without it, a powered-off node refuses connections instead of appearing unreachable.
     """
 
     def __init__(self) -> None:
@@ -91,7 +92,7 @@ class HostNetwork:
         return 0
 
     def rejoin(self, pairs: Iterable[HostPair]) -> None:
-        """Restore the connections between the given pairs of hosts. Partitions of a single port remain."""
+        """End the partitions between the given pairs of hosts, except those that block only one port."""
 
     def heal(self) -> bool:
         """Clear all partitions, packet loss and delays, and return whether any were active."""

@@ -76,6 +76,8 @@ def await_started(process: subprocess.Popen[bytes], control: Path, words: Path) 
     """Wait until a new server responds. Return "" on success, or an error message if it exits or times out.
 
     A daemon serves its control socket from its main loop, so a response means that its files are open.
+
+    ``control`` is the path of that socket. ``words`` is the file with the server's output, which supplies the error.
     """
     deadline = time.monotonic() + SERVER_START_TIMEOUT
     while time.monotonic() < deadline:
@@ -91,7 +93,7 @@ def await_started(process: subprocess.Popen[bytes], control: Path, words: Path) 
 
 
 def _final_output(log_path: Path) -> str:
-    """Return a server's final output without timestamped log lines, or those lines if there is nothing else."""
+    """Return the error that an exited server printed. If it printed only timestamped log lines, return those."""
     try:
         lines = log_path.read_text(encoding="utf-8", errors="replace").splitlines()
     except OSError:
@@ -112,8 +114,10 @@ CRASH_TIMEOUT = 0.2
 """The time to wait for a server to exit after a failed command, in real seconds."""
 
 STARTUP_GRACE_PERIOD = 20.0
-"""The startup grace period for the start script on a busy machine, in real seconds. Its programs do not speed up with
-the cluster clock, so a liveness probe based only on cluster time would kill them repeatedly.
+"""The time for which liveness probes always pass while the start script runs, in real seconds.
+
+The lab's clock is scaled, but real programs do not start any faster. Without this period, the liveness probe would kill
+them repeatedly on a busy machine.
 """
 
 MIN_ELECTION_TIMER_MS = 100
@@ -123,7 +127,7 @@ MIN_PROBE_INTERVAL_MS = 1000
 """The minimum probe interval that ovn-northd accepts, in milliseconds."""
 
 NORTHD_PROBE_INTERVAL_MS = 5000
-"""The default value of OVN_NORTHD_PROBE_INTERVAL, in cluster milliseconds."""
+"""The default value of OVN_NORTHD_PROBE_INTERVAL, in milliseconds before the lab's time scale is applied."""
 
 _STATUS_OR_ROLE_PATTERN = re.compile(r"^(Status|Role): (.*)$", re.MULTILINE)
 
@@ -193,7 +197,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         return HealthFacts(lines.get("Status", ""), lines.get("Role", ""))
 
     def leader_flags(self) -> LeaderFlags | None:
-        """Return the leadership flags of this node's servers and northd, as the leader checker sees them.
+        """Return whether this node has the nb leader, the sb leader and the active northd, for the leader checker.
 
         This call blocks. It returns None if the flags cannot be queried.
         """
@@ -269,7 +273,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
                 write = functools.partial(self._set_version_compatibility, addresses, value)
                 self._environment.workers.run(lambda: self._in_background(write, on_result))
             case script.WriteGlobal(databases=databases):
-                # A write blocks until it commits, so it gets its own thread instead of a worker.
+                # The write can block indefinitely without quorum, so it must not occupy a thread of the worker pool.
                 write = functools.partial(self._write_global, databases)
                 threading.Thread(target=self._in_background, args=(write, on_result), daemon=True).start()
             case _:
@@ -480,9 +484,9 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         )
 
     def _write_global(self, databases: tuple[str, ...]) -> str:
-        """Create each database's global row, and set northd's probe interval in scaled time.
+        """Create the NB_Global and SB_Global rows, and set northd's probe interval in scaled time.
 
-        Return the first error from one of ``databases``, or "".
+        Return the first error, or "". Errors from a database that is not listed in ``databases`` are ignored.
         """
         probe = max(MIN_PROBE_INTERVAL_MS, round(NORTHD_PROBE_INTERVAL_MS * self._scale))
         for db in DATABASES:

@@ -54,7 +54,8 @@ class DatabaseFileReader:
         """Yield the events since the last call. The first call reads the whole file."""
         if self._file is not None:
             if os.fstat(self._file.fileno()).st_size < self._file.tell():
-                self.close()  # A server that has not yet joined rewrites its whole file.
+                # The file shrank, so read it from the start. A server that has not yet joined rewrites its whole file.
+                self.close()
             else:
                 for record in parse_records(self._read()):
                     if (fact := FACT_CONVERTERS[type(record)](record)) is not None and self._source is not None:

@@ -1,4 +1,4 @@
-"""Create run directories, and clean up those of runs that were killed.
+"""Create the temporary directory of each ``ovsdb`` lab (its run directory), and clean up after killed runs.
 
 A directory's name identifies its owner by PID namespace, PID and start time. The next run removes a directory whose
 owner has exited, and kills the processes whose ``OVNSWAP_RUN`` variable still names it.

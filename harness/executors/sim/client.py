@@ -32,18 +32,18 @@ second.
 """
 
 MAX_SKIP_INTERVAL = 10.0
-"""The maximum interval between real writes or reads of a client that skips them, in seconds."""
+"""The longest time for which the client may skip writes or reads in an idle cluster, in seconds."""
 
 
 class SimulatedClient:
     """A simulated client with one write in flight at a time.
 
-    ``addresses(database)`` returns the server addresses in the clients' OVN_DB_IPS. Its result is cached until the
-    event count ``happened()`` changes. ``now`` returns the time in simulated seconds.
+    ``addresses(database)`` returns the server addresses in the clients' OVN_DB_IPS. Its result is cached until
+    ``happened()``, which returns the number of Kubernetes events, changes. ``now`` returns the simulated time.
 
-    If started with ``sparing``, the client skips writes and reads that are certain to succeed. That requires a
-    reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining random choices in
-    the schedule. A skipped write counts as acknowledged (``History.rests``).
+    If started with ``sparing``, the client saves CPU time by skipping writes and reads that are certain to succeed.
+    That requires a reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining
+    random delays in the schedule. A skipped write counts as acknowledged (``History.rests``).
     """
 
     def __init__(
@@ -69,7 +69,7 @@ class SimulatedClient:
         self._sb: dict[str, tuple[float, float | None]] = {}
         self._unseen: dict[str, None] = {}
         self._unsearched: list[str] = []
-        """The rows in ``_unseen`` that have not yet been searched for in the latest read of sb."""
+        """The rows that were acknowledged in nb since sb was last searched for northd's copies."""
         self._rows: tuple[str, ...] = ()
         self._reads = {database: MonotonicReads(database) for database in DATABASES}
         self._timer: Timer | None = None
@@ -125,7 +125,7 @@ class SimulatedClient:
 
     def _has_normal_latency(self) -> bool:
         """Return whether the last write had normal latency, and northd is copying rows on time."""
-        # The first entry is the oldest.
+        # _unseen is in insertion order, so its first row has waited the longest for northd to copy it.
         is_overdue = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > MAX_SB_DELAY
         return self._nb_latency < MAX_IDLE_LATENCY and self._sb_delay <= MAX_SB_DELAY and not is_overdue
 
@@ -133,7 +133,8 @@ class SimulatedClient:
         changes, event_count = self._machines.world.network.changes, self._event_count()
         if changes != self._idle_checked_at[0] or event_count != self._idle_checked_at[1]:
             self._idle_checked_at = changes, event_count
-            # Only northd needs to reach the sb leader. Two leaders of one database could belong to different clusters.
+            # The client must reach the nb leader, but not the sb leader, to which only northd writes. Each database
+            # must have exactly one leader, because two leaders could belong to different clusters.
             leaders_by_db = [[s for _, s in self._machines.servers(db) if s.is_leader] for db in DATABASES]
             self._was_idle = self._leader(Database.NB) is not None and all(
                 len(leaders) == 1 and is_idle_leader(leaders[0]) for leaders in leaders_by_db
@@ -200,10 +201,10 @@ class SimulatedClient:
         self._clock.call_after(RETRY_DELAY, self._read)
 
     def _record_visible_rows(self, rows: tuple[str, ...]) -> None:
-        """Record which of the pending rows have appeared in sb.
+        """Record the time at which each acknowledged nb row first appears in ``rows``, the current contents of sb.
 
         Search the newest rows first, because a match is almost always there. If sb has not changed, search only for
-        newly written rows. Otherwise, a long northd outage would repeat the same search at every poll.
+        newly written rows. Without that, a long northd outage would repeat the same search at every read.
         """
         pending = self._unsearched if rows is self._rows else list(self._unseen)
         self._rows, self._unsearched = rows, []

@@ -44,7 +44,10 @@ def is_database(content: bytes) -> bool:
 
 
 def summarize_file(path: Path, ovs: str) -> FileSummary:
-    """Read and summarize a member's file. Raises :class:`BadInput` if a cluster member could not start from it."""
+    """Read and summarize a member's file. Raises :class:`BadInput` if a cluster member could not start from it.
+
+    ``ovs`` is the OVS release whose rules for opening the file apply.
+    """
     content = _read_content(path)
     disk = _load_disk(path, hashlib.sha256(content).hexdigest())
     database = next((db for db in Database if db.schema == disk.header.name), None)

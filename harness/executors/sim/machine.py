@@ -73,14 +73,14 @@ class SimulatedMachine(BaseMachine):
 
     Attributes:
         disks: The database files. A database without an entry has no usable clustered file.
-        headers: The saved Raft headers, as (cluster ID, server ID).
+        headers: The (cluster ID, server ID) of each database, which Kube-OVN saves in a separate header file.
         damaged: The databases whose file contains garbage.
-        aside: The renamed files, by name. The value is None if a file contains no usable database.
+        renamed_files: The renamed files, by name. The value is None if a file contains no usable database.
         full: Whether the disk is full.
-        forgets: Whether the disk loses synced writes on power failure.
-        slow: The additional latency of each sync, in seconds.
-        made: All files that were ever created, for counting the effects of faults.
-        refused: The number of file creations that failed because the disk was full.
+        loses_writes: Whether the disk loses synced writes on power failure.
+        sync_delay: The additional latency of each sync, in seconds.
+        created_disks: All database files that were ever created, for counting the effects of faults.
+        failed_creations: The number of file creations that failed because the disk was full.
     """
 
     def __init__(self, world: SharedSimState, name: str, address: str) -> None:
@@ -102,7 +102,10 @@ class SimulatedMachine(BaseMachine):
         self._ids = 0
 
     def new_id(self, what: str) -> str:
-        """Return a new UUID that appears random but is the same whenever the run is repeated."""
+        """Return a new UUID that appears random but is the same whenever the run is repeated.
+
+        ``what`` names the kind of ID, for example ``nb server``.
+        """
         self._ids += 1
         text = f"{self.name}/{what}/{self._ids}/{self.world.clock.now}"
         return self.apply_id_prefix(what, str(uuid.uuid5(uuid.NAMESPACE_OID, text)))
@@ -201,7 +204,8 @@ class SimulatedMachine(BaseMachine):
 
     def lose_power(self) -> None:
         for database, server in self.servers.items():
-            if server.disk is self.disks.get(database):  # This includes a server that was killed before it synced.
+            # Notify exited servers too, because a server that was killed earlier can have left unsynced writes.
+            if server.disk is self.disks.get(database):
                 server.lose_power()
         for disk in self.disks.values():
             disk.lose_power()
@@ -253,7 +257,7 @@ class SimulatedMachine(BaseMachine):
         return Reply(0, "")
 
     def use_converted(self, database: Database) -> Reply:
-        """Move the standalone file into the place of the database file."""
+        """Replace the database's clustered file with the standalone file that :meth:`convert` created."""
         disk = self.renamed_files.pop(database.standalone, None)
         if disk is None:
             return Reply(1, f"mv: cannot stat '{database.standalone}': No such file or directory")

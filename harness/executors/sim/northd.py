@@ -31,9 +31,9 @@ class Northd:
         self._done: set[str] = set()
         self._source: tuple[Process, int] | None = None
         self._idle = -1
-        """The servers' event count at the last poll that found nothing to copy."""
+        """The value of ``network.changes`` when nb last had no rows to copy. Polls are skipped until it changes."""
         self._cached_leaders: tuple[int, Leaders | None] = -1, None
-        """The cached leaders, with the servers' event count at which they were determined."""
+        """The value of ``network.changes`` at the last search for the nb and sb leaders, and the result."""
 
     def run(self) -> None:
         """Poll nb now, and again every :data:`POLL_INTERVAL` seconds."""

@@ -24,8 +24,9 @@ POLL_INTERVAL = 0.25
 NORTHD_GRACE_PERIOD = 5.0
 """The time after a container's start during which the health check does not require northd, in seconds.
 
-The real check always requires it. The exception keeps recorded schedules reproducible, because an ordinary restart
-would otherwise miss its first probe. It can only make a pod Ready too early, which is the harder case for a rollout.
+The real check always requires northd. Without this exception, a restarted pod would fail its first probe, and saved
+schedules would no longer reproduce their runs. The exception can only make a pod Ready too early. That makes a rollout
+more dangerous, so it does not hide failures.
 """
 
 
@@ -220,7 +221,10 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
             on_result(script.LeaderQueryResult.LEADER if server.is_leader else script.LeaderQueryResult.NOT_LEADER)
 
     def _connect_to_nb_leader(self, addresses: tuple[str, ...], on_result: ResultCallback) -> None:
-        """Try each address twice, once for the read and once for the write. Answer with ovn-nbctl's error, or ""."""
+        """Simulate how ovn-nbctl searches ``addresses`` for the nb leader. Pass its error, or "", to ``on_result``.
+
+        Each address is tried up to twice, because the start script runs ovn-nbctl once to read and once to write.
+        """
         remaining = iter(addresses * 2)
 
         def try_next(previous: object = None) -> None:

@@ -28,16 +28,17 @@ from harness.executors.sim.machine import MICROSECONDS_PER_SECOND
 
 
 class JournalReader:
-    """A converter from journal entries to events. ``source`` returns the node and database of a process."""
+    """A converter from the simulated servers' recorded disk writes (``journal``) to Raft events.
+
+    ``source`` returns the node and database of a server process.
+    """
 
     def __init__(self, source: Callable[[Process], EventSource]) -> None:
         self.journal: Journal = []
         self._source = source
 
     def events(self, origin: float) -> list[RaftEvent]:
-        """Return the events since the last call. ``origin`` is the clock time, in seconds, that event times count
-        from.
-        """
+        """Return the events since the last call. Their times are in seconds after ``origin`` on the virtual clock."""
         events = []
         for at, process, record in self.journal:
             fact = FACT_CONVERTERS[type(record)](record)
