@@ -83,7 +83,8 @@ def without_partial_record(content: bytes) -> bytes:
         content
     ):
         end = head.end() + int(head[1])
-    # Each record has two lines, so a longer remainder is damage, which must be reported.
+    # A record consists of two lines, so a truncated record has at most one newline. A longer remainder means that the
+    # file is damaged. Keep it, so that validation reports the damage.
     return content[:end] if content.count(b"\n", end) < 2 else content
 
 
@@ -162,9 +163,10 @@ TOOL_TIMEOUT = 60.0
 class BackupFile:
     """The summary of a backup.
 
-    ``row_counts`` has the row count of each table. ``installation_id`` identifies the installation, and is "" if
-    unknown. ``modified_at`` is the modification time. ``schema_version`` is the schema version, which changes between
-    OVN releases. ``columns`` maps each ``TABLE.COLUMN`` to its type.
+    ``row_counts`` has the row count of each table in :data:`SUMMARIZED_TABLES`. ``installation_id`` is the value of
+    :data:`INSTALLATION_ID_OPTION`, or "" if the backup has none. ``modified_at`` is the file's modification time, and
+    ``digest`` is its SHA-256 checksum. ``schema_version`` changes between OVN releases. ``columns`` maps each
+    ``TABLE.COLUMN`` to its definition in the schema.
     """
 
     path: Path
@@ -218,7 +220,8 @@ def read_backup(path: Path) -> BackupFile:
         tables = json.loads(file.readline())["tables"]  # The first record is the schema (ovsdb(5)).
         file.seek(0)
         digest = hashlib.file_digest(file, "sha256").hexdigest()
-    # The schema of a simulated lab has few tables. A real cluster rejects it when the schemas are compared.
+    # A backup from a simulated lab has only a few tables, so query only the tables that exist. Such a backup cannot be
+    # restored to a real cluster, because the restore compares the schemas.
     table = "NB_Global" if database is Database.NB else "SB_Global"
     selected = {name: "_uuid" for name in SUMMARIZED_TABLES[database] if name in tables}
     selected |= {table: "options"} if table in tables else {}

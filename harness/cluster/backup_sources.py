@@ -1,4 +1,4 @@
-"""Select the servers whose database file is current enough to replace an older backup."""
+"""Select the servers to back up a database from. A new backup must not come from a server with outdated data."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ _TODO = "run ovnswap status, fix the problems it reports, then rerun this comman
 def select_sources(view: ClusterView, database: Database) -> dict[str, MemberStatus]:
     """Return the status of each caught-up member with healthy storage, by node, with the leader last.
 
-    The leader is last because a copy needs container memory, and losing a follower is less disruptive.
+    Copying a database needs memory in the container and may get the server killed. The leader is last because losing a
+    follower is less disruptive.
 
-    Raises :class:`Refused` if no member is known to have the current data, and :class:`OvnswapError` if that may be
-    because a server could not be queried.
+    Raise :class:`Refused` if no member is known to have the current data. Raise :class:`OvnswapError` instead if no
+    leader with quorum was found and a server could not be queried.
     """
     pair = view.leader(database)
     if pair is None or not _has_quorum(view, database, pair[1]):
@@ -39,7 +40,10 @@ def select_sources(view: ClusterView, database: Database) -> dict[str, MemberSta
 
 
 def _has_quorum(view: ClusterView, database: Database, leader: MemberStatus) -> bool:
-    """Check that a majority confirms ``leader``. A partitioned leader keeps its role until its timer expires."""
+    """Check whether ``leader`` has committed an entry of its term and a majority of the members follow it.
+
+    The role alone is not enough, because a partitioned leader keeps its role until its election timer expires.
+    """
     configured = {entry.sid4 for entry in leader.servers}
     confirming = [
         status
@@ -66,7 +70,11 @@ def _find_split(view: ClusterView, database: Database, leader: MemberStatus) -> 
 
 
 def _is_caught_up(view: ClusterView, database: Database, status: MemberStatus, leader: MemberStatus) -> bool:
-    """Check the server by its ID. Unlike ``health.is_voter``, this accepts one that shares a stale member's host."""
+    """Check whether the server that reported ``status`` is a caught-up member in the configuration of ``leader``.
+
+    Unlike ``health.is_voter``, this matches the server by its ID. It therefore also accepts a server that shares its
+    host with a stale member.
+    """
     return any(
         status.server_id.startswith(entry.sid4)
         and not entry.phase

@@ -22,8 +22,9 @@ WRITE_INTERVAL = 1.0
 class Write:
     """The test client's write of one numbered row. ``acknowledged`` is None until there is a response.
 
-    Times are seconds on the executor's clock. In nb, the server acknowledges the write. In sb, it counts as
-    acknowledged once the client can read northd's row.
+    ``invoked`` and ``acknowledged`` are seconds on the executor's clock. The client writes only to nb, where the
+    server acknowledges the write. For sb, the write counts as acknowledged once the client can read the row that
+    ovn-northd has derived from it.
     """
 
     database: Database
@@ -46,8 +47,9 @@ class Regression:
 class History:
     """One client's writes, and the rows that vanished from its reads, between the times ``started`` and ``stopped``.
 
-    ``writes`` is in chronological order. ``rests`` lists the writes that were skipped because they were certain to
-    succeed. Each item has the times at which nb would have acknowledged the row and sb would have shown it.
+    ``writes`` is in chronological order. To save time, a simulated client skips writes that are certain to succeed.
+    ``rests`` has one item for each skipped write: the time at which nb would have acknowledged the row, and the time
+    at which it would have appeared in sb.
     """
 
     started: float

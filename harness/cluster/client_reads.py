@@ -14,10 +14,13 @@ from harness.cluster.client_history import Regression
 
 
 class MonotonicReads:
-    """Tracks one client's reads of one database. ``regressions`` lists each row that disappeared, once.
+    """A checker that detects rows which disappear between one client's reads of one database.
 
-    Call :meth:`is_fresh` before each read. The index passed to :meth:`record_read` must be at least as recent as the
-    rows. Otherwise, a server at that index could legitimately lack some of them.
+    ``regressions`` has one item for each row that disappeared.
+
+    Call :meth:`is_fresh` before each read. Pass :meth:`record_read` a log index that is not older than the rows. With
+    an older index, the next read could go to a server that does not have these rows yet, and they would be falsely
+    reported as lost.
     """
 
     def __init__(self, database: Database) -> None:

@@ -1,7 +1,8 @@
 """Find the copies of each database and compare how up to date they are.
 
-Copies exist in running servers and in files, including files that were set aside. Code that moves, deletes or creates a
-database file checks here first. Files are read by parsing the output of ``ovsdb-tool show-log`` (ovsdb-tool(1)).
+A copy is held by a running server or stored in a file, which may have been renamed to take it out of use ("set
+aside"). Code that moves, deletes or creates a database file first uses this module to check that no data would be
+lost. Files are read by parsing the output of ``ovsdb-tool show-log`` (ovsdb-tool(1)).
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
 FileInspector = Callable[[str], NodeFiles | None]
-"""Returns a node's files, or None if they cannot be inspected. The argument ``NODE/FILE`` forces a read of that file.
+"""A function that takes a node name and returns the node's database files, or None if it cannot inspect them.
+
+An argument of the form ``NODE/FILE`` also reads the content of that file, even if it would normally be skipped.
 """
 
 LAST_COPY = ".last-copy-"
@@ -33,7 +36,8 @@ ID_DIGITS = 8
 FIRST_ENTRIES = 3
 """The last log index of a new cluster that has had no client writes.
 
-One entry holds the initial content. The two leaders, at creation and at the first member's start, add one each.
+One entry holds the initial content. A new leader also appends an entry, and the cluster has had two: one when the file
+was created, and one when the first member started.
 """
 
 _LOG_FIELD_PATTERN = re.compile(
@@ -111,7 +115,8 @@ def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> l
             read.add(database.file)
         for name in (name for name in names or () if name not in read):
             if name.startswith(database.file) and _PRESERVED_SUFFIX.fullmatch(name.removeprefix(database.file)):
-                # The name of an unread file must not prove that a recovery has replaced another copy.
+                # A cluster ID in a file name serves as evidence that a recovery has replaced that cluster (see
+                # was_replaced). Do not use this evidence if reading the file failed.
                 match = None if name in unread else _CLUSTER_ID_PATTERN.match(name.partition(LAST_COPY)[2])
                 copies.append(DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ()))
     return [replace(copy, node=node.name) for copy in copies]
@@ -120,9 +125,10 @@ def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> l
 def unread_files(
     view: ClusterView, files: NodeFiles | None, databases: Iterable[Database] = DATABASES
 ) -> tuple[FileProblem, ...]:
-    """Return the failed reads that leave a node's data for ``databases`` unknown.
+    """Return the problems in ``files`` that leave a node's data for ``databases`` unknown, because a read failed.
 
-    A renamed file counts only if it may be needed: the database has no leader, and the node has no file in use.
+    A failed read of a renamed file is included only if that file may be needed. This is the case if the database has
+    no leader, and the node has no file under the regular name.
     """
     if files is None:
         return ()
@@ -138,9 +144,11 @@ def unread_files(
 def is_foreign(view: ClusterView, copy: DatabaseCopy) -> bool:
     """Check whether ``copy`` is a leftover file from another Kubernetes cluster.
 
-    This requires that none of its member addresses is known in this cluster, and that its node is not involved in
-    ovn-central. The result is False if the running database has only one member. That member may have bootstrapped an
-    empty database, and ``copy`` may hold the real data.
+    This requires that none of the member addresses in ``copy`` is known in this cluster, and that the node which
+    stores it is not involved in ovn-central.
+
+    The result is always False if the running database has only one member. That member may have bootstrapped an empty
+    database, in which case ``copy`` may hold the real data.
     """
     pair, holder = view.leader(copy.database), view.node(copy.node)
     if pair is None or len(pair[1].servers) < 2 or pair[1].cluster_id == copy.cluster_id:
@@ -160,13 +168,15 @@ def is_serving(view: ClusterView) -> bool:
 def copies_ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
     """Return the copies that may have rows which the running database lacks, best first, or () without a leader.
 
-    No step may set these copies aside until the operator has chosen which data to keep.
+    No step may rename or delete these copies until the operator has chosen which data to keep.
 
-    A copy of the same Raft cluster is ahead if the leader lost its disk and rejoined with its old ID. A copy of another
-    Raft cluster is included, unless it is from another Kubernetes cluster or a recovery has replaced it.
+    A copy of the running Raft cluster is included if its commit index is beyond the end of the running servers' logs.
+    This happens if the leader lost its disk and restarted with its old server ID.
 
-    A copy with a single member may have been bootstrapped on an empty disk. It is included only if it has more entries
-    than the leader, or if it has any rows and the leader is also a single member.
+    A copy of another Raft cluster is included, unless it is from another Kubernetes cluster or a recovery has replaced
+    it. If that copy has a single member, it may have been bootstrapped on an empty disk. It is then included only if
+    it has more entries than the running cluster, or if it has client writes and the running cluster also has a single
+    member.
     """
     copies = [copy for copy in copies if copy.database is database]
     pair = view.leader(database)
@@ -188,10 +198,11 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
 
 
 def copies_possibly_ahead(view: ClusterView, node: str, files: NodeFiles) -> tuple[Database, ...]:
-    """Return the databases whose unread file on the non-member ``node`` may have rows that the leader lacks.
+    """Return the databases for which the non-member ``node`` has a file that may hold rows which the leader lacks.
 
-    This only applies if the leader is the only member, because it may then have bootstrapped an empty database. See
-    :func:`copies_ahead`.
+    This covers the files that were not read because reading needs a helper pod. :func:`copies_ahead` covers the files
+    that were read. A database is returned only if its leader is the only member, because such a leader may have
+    bootstrapped an empty database.
     """
     holder = view.node(node)
     if holder is None or holder in candidate_nodes(view):
@@ -212,10 +223,13 @@ def rank_copies(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
 
 
 def was_replaced(copy: DatabaseCopy, copies: Iterable[DatabaseCopy]) -> bool:
-    """Check whether a recovery has bootstrapped a new cluster from a file that supersedes ``copy``.
+    """Check whether a recovery has already bootstrapped a new cluster from data that includes ``copy``.
 
-    That file must be at least as up to date, or known only by name. The result is False if the new cluster's file is
-    missing or the old file was restored, because ``copy`` may then still be the last copy.
+    A recovery preserves its source file under a :data:`LAST_COPY` name. That file must belong to the same Raft cluster
+    as ``copy`` and be at least as up to date. If only its name is known, the cluster ID in the name is sufficient.
+
+    The node with that file must also have an active copy of a different cluster. If it has none, the recovery did not
+    finish or was undone, and ``copy`` may still be the only copy of the data.
     """
     copies = [candidate for candidate in copies if candidate.database is copy.database]
     own = copy.cluster_id[:ID_DIGITS]

@@ -1,8 +1,10 @@
-"""Templates for failure messages whose details differ between runs.
+"""Templates for failure messages whose details, such as row counts, differ between runs.
 
-Rehearsals group failures by their text without these details. A template both formats the message and recognizes it,
-so the wording can change here without affecting the grouping. Unlike a tag, this also works after the message has been
-embedded in another one, such as a step's timeout error.
+A rehearsal groups failed runs by their message, without these details. Each template both formats a message and
+recognizes it, so a change of wording does not affect the grouping.
+
+A tag (:mod:`harness.util.tagged_text`) cannot serve this purpose, because it is lost when the message is embedded in
+another one, such as a step's timeout error.
 """
 
 from __future__ import annotations
@@ -16,7 +18,10 @@ _FIELD_PATTERNS = {"count": r"\d+", "seconds": r"\d+", "row": r"\w+", "details":
 
 @dataclass(frozen=True, slots=True)
 class FailureTemplate:
-    """A phrase with the fields in ``_FIELD_PATTERNS``, and the ``summary`` that represents it in a group of runs."""
+    """A failure message with placeholders, and the fixed ``summary`` that replaces it when runs are grouped.
+
+    ``template`` is a format string. Its placeholders must be keys of ``_FIELD_PATTERNS``.
+    """
 
     template: str
     summary: str

@@ -65,13 +65,19 @@ class FaultProperties:
     """The backend-independent properties of a fault kind. See :data:`FAULT_PROPERTIES`."""
 
     ended_by: FaultKind | None = None
-    """The kind that clears this fault, or None if it is instantaneous. HEAL affects all nodes, others only theirs."""
+    """The fault kind that clears this fault, or None if the fault is instantaneous.
+
+    HEAL clears faults on all nodes. The other kinds clear them only on the nodes that they name.
+    """
     needs_network: bool = False
-    """Whether it needs a network between the nodes in which packets can be dropped."""
+    """Whether the fault needs a backend that can drop packets between the nodes."""
     partitioned_databases: tuple[Database, ...] = ()
     """The databases whose Raft connections lose packets."""
     is_latent: bool = False
-    """Whether the fault only affects later events. ``LabExecutor.felt`` counts these effects."""
+    """Whether the fault has no immediate effect, and only affects later operations such as disk writes.
+
+    ``LabExecutor.felt`` counts the operations that such a fault has affected.
+    """
     loses_acknowledged_data: bool = False
     """Whether a server may lose data that it has acknowledged."""
 
@@ -115,7 +121,7 @@ FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
 
 
 def kinds_with(predicate: Callable[[FaultProperties], object]) -> frozenset[FaultKind]:
-    """Return the kinds whose properties satisfy the predicate ``predicate``."""
+    """Return the fault kinds for whose :class:`FaultProperties` the function ``predicate`` returns a true value."""
     return frozenset(kind for kind, properties in FAULT_PROPERTIES.items() if predicate(properties))
 
 
@@ -126,7 +132,10 @@ LASTING_FAULTS = kinds_with(lambda properties: properties.ended_by)
 CLEARING_FAULTS = tuple(
     dict.fromkeys(properties.ended_by for properties in FAULT_PROPERTIES.values() if properties.ended_by is not None)
 )
-"""The kinds that clear other faults, in the order to apply them. NODE_UP precedes MEND, because a start needs power."""
+"""The fault kinds that clear other faults, in the order in which to inject them.
+
+NODE_UP precedes MEND, because a node must be powered on before its containers can start.
+"""
 
 STARTS_LATE = 120.0
 """The delay of a slow container start, in seconds on the executor's clock. It simulates an image pull."""
@@ -135,10 +144,10 @@ SYNCS_LATE = 1.0
 """The additional latency of each sync on a slow disk, in seconds on the executor's clock."""
 
 LINKS_LATE = 1.0
-"""The time, in seconds on the executor's clock, by which each packet is delayed."""
+"""The delay that the DELAY fault adds to each packet, in seconds on the executor's clock."""
 
 REORDER_DELAYS = (0.0, 0.7, 1.4)
-"""The time, in seconds on the executor's clock, by which a node's connections are delayed, in turn."""
+"""The delays that the REORDER fault assigns in turn to a node's connections, in seconds on the executor's clock."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,8 +28,9 @@ def database_for_file(name: str) -> Database | None:
 def parse_reading(name: str, output: str, errors: str, failed: FileState, fallback: str) -> list[FileReading]:
     """Parse the output of ``ovsdb-tool db-cid`` and ``show-log`` into a file's Raft metadata and any read problem.
 
-    ``output`` ends with the line ``exit CODE``. ``failed`` is the state of a file for which the tool did not finish,
-    and ``fallback`` is its error if the tool printed none.
+    ``output`` ends with the line ``exit CODE`` if the tool ran to completion. If the tool was interrupted or killed,
+    the problem gets the state ``failed``. ``fallback`` is the error message to use if there is no exit code and
+    ``errors`` is empty.
     """
     error = " ".join(errors.split())[-300:]
     if (status := _EXIT_STATUS_PATTERN.search(output)) is None:
@@ -42,7 +43,8 @@ def parse_reading(name: str, output: str, errors: str, failed: FileState, fallba
         detail = f"ovsdb-tool exited with code {code}" + (f": {error}" if error else "")
         return [FileProblem(name, FileState.UNREAD if code == 1 else failed, detail)]
     readings: list[FileReading] = [FileProblem(name, FileState.DAMAGED, error)] if is_damaged else []
-    # A server also starts from the records before the damage, for example after a power failure during a write.
+    # Keep the metadata of a damaged file, because a server can still start from the records before the damage. This is
+    # common after a power failure during a write.
     if cluster_id is not None and database is not None and (copy := read_log(database, name, cluster_id[0], output)):
         readings.append(copy)
     return readings

@@ -27,6 +27,7 @@ class Standing:
 
     @property
     def needed(self) -> int:
+        """The number of live members that quorum requires."""
         return majority(len(self.members)) if self.members else 1
 
 
@@ -52,7 +53,7 @@ class Forecast:
         return self.with_standing(database, replace(old, members=tuple(h for h in old.members if h != host)))
 
     def without_stale_member(self, database: Database, host: str) -> Forecast:
-        """Return the state after a stale member at ``host`` is removed. A live server beside it remains a member."""
+        """Return the state after a stale member at ``host`` is removed. A live server on that host stays a member."""
         old = self.standing(database)
         if old.members.count(host) < 2 or host not in old.live:
             return self.with_member_removed(database, host)

@@ -18,11 +18,15 @@ from harness.util.phrases import count_noun
 from harness.util.tagged_text import tag
 
 MAX_LAG = 16
-"""The number of entries that a caught-up voter may lag behind the leader. A busy client has this many in flight."""
+"""The number of entries by which a caught-up voter may lag behind the leader.
+
+With a busy client, this many entries can be in the process of being replicated.
+"""
 CHANGE_PENDING = "membership change pending"
 """The phrase for a pending membership change.
 
-Code searches error messages for it, because a problem loses its tags when another message quotes it.
+Code searches error messages for this phrase. It cannot use ``ProblemKind.CHANGE_PENDING``, because that tag is lost
+when the problem is quoted in another message.
 """
 
 
@@ -51,7 +55,10 @@ def authoritative_status(view: ClusterView, database: Database) -> tuple[str, Me
 
 
 def is_foreign(view: ClusterView, database: Database, status: MemberStatus) -> bool:
-    """Check whether the server's cluster ID differs from the authoritative one."""
+    """Check whether the server that reported ``status`` belongs to another Raft cluster than the main one.
+
+    :meth:`ClusterView.cluster_id` determines the main cluster.
+    """
     return status.cluster_id is not None and status.cluster_id != view.cluster_id(database)
 
 
@@ -80,7 +87,10 @@ def member_hosts(view: ClusterView, database: Database) -> tuple[str, ...]:
 
 
 def stale_members_at(view: ClusterView, database: Database, host: str) -> tuple[list[ServerEntry], list[ServerEntry]]:
-    """Return the servers configured at ``host``, and the subset whose ID no responding server has."""
+    """Return the servers configured at ``host``, and the stale ones among them.
+
+    A configured server counts as stale if no responding server has its ID.
+    """
     alive = {status.server_id[:4] for _, status in view.statuses(database)}
     here = [entry for entry in members(view, database) if host_of(entry.address) == host]
     return here, [entry for entry in here if entry.sid4 not in alive]
@@ -102,7 +112,10 @@ def live_hosts(view: ClusterView, database: Database) -> frozenset[str]:
 
 
 def running_hosts(view: ClusterView, database: Database) -> frozenset[str]:
-    """Return the hosts whose server responds as a member, even without a leader. An election is not an outage."""
+    """Return the hosts whose server responds as a member, even if it knows no leader.
+
+    Unlike :func:`live_hosts`, this does not treat the servers as down during an election.
+    """
     own = (status for _, status in view.statuses(database) if not is_foreign(view, database, status))
     answering = (status for status in own if status.is_member or "disconnected" in status.status)
     return frozenset(host_of(status.address) for status in answering)
@@ -115,10 +128,11 @@ def is_down(view: ClusterView, host: str) -> bool:
 
 
 def rival_leaders(view: ClusterView, database: Database) -> list[tuple[str, MemberStatus]]:
-    """Return the other servers that were elected leader in the leader's term.
+    """Return the node and status of each additional leader that was elected in the same term as the leader.
 
-    Neither leader steps down, and followers report the one that they last heard from (``raft_update_leader`` in
-    ovsdb/raft.c). The logs then differ in entries that Raft treats as identical.
+    OVSDB does not resolve this state. Neither leader steps down, and each follower reports the leader that it last
+    heard from (``raft_update_leader`` in ovsdb/raft.c). The logs then contain different entries with the same index
+    and term, which Raft treats as identical.
     """
     pair = view.leader(database)
     if pair is None or not pair[1].own_term_committed or view.leader_is_derived(database):
@@ -129,7 +143,10 @@ def rival_leaders(view: ClusterView, database: Database) -> list[tuple[str, Memb
 
 
 def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Return the reasons why the leader cannot take a membership change now. Skip rivals on the hosts ``ignore``."""
+    """Return the reasons why the leader cannot accept a membership change now.
+
+    A second leader in the same term is not reported if its host is in ``ignore``.
+    """
     leaders = [pair for pair in view.leaders(database) if not is_foreign(view, database, pair[1])]
     if len(leaders) > 1:
         departing = [pair for pair in rival_leaders(view, database) if host_of(pair[1].address) in ignore]
@@ -171,9 +188,9 @@ def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[s
 
 
 def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Return a problem for each non-member server that belongs to another Raft cluster.
+    """Return a problem message for each server that belongs to another Raft cluster and is not a member of this one.
 
-    :func:`server_problems` performs this check for members.
+    Servers on the hosts in ``ignore`` are skipped. :func:`server_problems` performs this check for members.
     """
     here = {entry.sid4 for entry in members(view, database)}
     return [
@@ -270,8 +287,8 @@ def problems(
 ) -> list[str]:
     """Return the health problems of one database.
 
-    Servers on the hosts ``ignore`` may be in any state. The hosts ``ghosts`` may have a stale member in addition to
-    their running server.
+    Servers on the hosts in ``ignore`` may be in any state. Each host in ``ghosts`` may have a stale member in addition
+    to its running server.
     """
     skipped = frozenset(ignore)
     messages = leader_problems(view, database, skipped)

@@ -16,10 +16,14 @@ Object = Mapping[str, Any]
 
 
 def parse_node(item: Object, listed: tuple[str, ...]) -> Node:
-    """Convert a Node. If it has several internal addresses, ``listed`` (NODE_IPS) selects the one that Raft uses."""
+    """Convert a Kubernetes Node object. ``listed`` holds the addresses in NODE_IPS.
+
+    If the node has several internal addresses, ``listed`` determines which of them Raft uses.
+    """
     meta, status = item["metadata"], item.get("status", {})
     internal = [a["address"] for a in status.get("addresses") or [] if a.get("type") == "InternalIP"]
-    # Prefer the address in NODE_IPS, in that notation, then the first of the same IP family, then the first of any.
+    # Prefer an address that is in NODE_IPS, written as it is there. Otherwise, use the node's first address in the IP
+    # family of NODE_IPS, or else its first address.
     spelled = {canonical_address(address): address for address in listed}
     known = [spelled[canonical_address(address)] for address in internal if canonical_address(address) in spelled]
     family = [address for address in internal if listed and (":" in address) == (":" in listed[0])]
@@ -254,10 +258,11 @@ def differing_fields(expected: Any, actual: Any, field_path: str = "") -> list[s
 
 
 def pending_template_change(item: Object, pods: Iterable[Object], own_variable: str) -> tuple[str, ...]:
-    """Return a :attr:`Workload.unsupported` value if a paused Deployment has a pending template change, or else ().
+    """Return the finding for a paused Deployment ``item`` whose template has a change that ``pods`` lack, or ().
 
-    Resuming the rollout would apply that change to the pods. Changes to NODE_IPS are ignored, as are rollouts that
-    ovnswap has paused.
+    Resuming the rollout would apply that change to the pods. The result has the format of
+    :attr:`Workload.unsupported`. Changes to NODE_IPS are ignored, as are rollouts that ovnswap has paused.
+    ``own_variable`` is ovnswap's field manager name, which is never reported as the author of the change.
     """
     spec = item["spec"]
     if not spec.get("paused") or spec.get("minReadySeconds") == BRAKE:
@@ -304,9 +309,11 @@ def _is_expected_difference(field: str, template: Object, pod_spec: Object) -> b
 
 
 def describe_last_manager(item: Object, but: str, before: Object | None = None) -> str:
-    """Return `` by NAME at TIME`` for the latest field manager since ``before``, or "" if there is none.
+    """Return the text `` by NAME at TIME`` for the field manager that last changed ``item``, or "" if there is none.
 
-    The manager ``but`` and kube-controller-manager are ignored. Removing a field leaves no entry in ``managedFields``.
+    The manager named ``but`` and kube-controller-manager are ignored. If ``before`` holds an earlier version of the
+    object, only later changes count. A client that only removed a field is not found, because that leaves no entry in
+    ``managedFields``.
     """
     known = {
         (f.get("manager"), f.get("time")) for f in (before["metadata"].get("managedFields") or [] if before else [])

@@ -41,16 +41,16 @@ def keeps_kicked_pod_ready(kube_ovn: str) -> bool:
 
 
 def always_compacts(kube_ovn: str) -> bool:
-    """Check whether the leader checker compacts at every poll, as it does before v1.11.12 and v1.12.3."""
+    """Check whether kube-ovn-leader-checker compacts the databases on every check, as before v1.11.12 and v1.12.3."""
     release = parse_release(kube_ovn)
     return (0, 0) < release < (11, 12) or (12, 0) <= release < (12, 3)
 
 
 def plugin_waits(kube_ovn: str) -> bool:
-    """Check whether ``kubectl ko`` waits until all three leaders are labeled and Ready.
+    """Check whether ``kubectl ko`` waits until the leader pods of nb, sb and ovn-northd are labeled and Ready.
 
-    It does so since v1.16.0 (``getLeaderPod``). Earlier releases fail immediately, and do not require northd's pod to
-    be Ready.
+    It does so since v1.16.0 (``getLeaderPod``). Earlier releases fail immediately, and do not require the pod of
+    ovn-northd to be Ready.
     """
     return parse_release(kube_ovn) >= (16, 0)
 

@@ -4,12 +4,14 @@ CONTROLLER = "kube-ovn-controller"
 MONITOR = "kube-ovn-monitor"
 
 COPY_DIRECTORY = "ovnswap-copy"
-"""The temporary directory under /etc/ovn in which a database is copied.
+"""The temporary directory under /etc/ovn in which a database is copied for a backup.
 
-If a broken connection leaves it behind, the next copy removes it. That copy first restores the directory's execute
-permission, which Kube-OVN's start script removes with ``chmod 600 /etc/ovn/*``."""
+If a broken connection leaves the directory behind, the next backup removes it. That backup must first restore the
+directory's execute permission, because Kube-OVN's start script runs ``chmod 600 /etc/ovn/*``.
+"""
 
 UNLOCKED_COPY = "ovnswap-backup"
-"""The directory that replaces :data:`COPY_DIRECTORY` for a backup without the cluster lock, which must not disturb a
-run.
+"""The temporary directory that a backup uses instead of :data:`COPY_DIRECTORY` if it does not hold the cluster lock.
+
+A run that holds the lock may be creating its own backup at the same time, so the directories must differ.
 """

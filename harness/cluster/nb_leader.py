@@ -14,7 +14,11 @@ from harness.cluster.addresses import host_of, split_list
 
 
 def is_required_at_start(view: ClusterView) -> bool:
-    """Return whether a pod needs the leader of nb in its NODE_IPS to start. Assume so if the input does not show it."""
+    """Return whether an ovn-central pod can only start if its NODE_IPS lists the leader of nb.
+
+    This is the case if OVN_VERSION_COMPATIBILITY has a value. If the input does not show the variable, assume that it
+    has one.
+    """
     central = view.workload(CENTRAL)
     return central is not None and central.sets_version_compatibility is not False
 
@@ -60,11 +64,13 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
 
 
 def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | None:
-    """Return the address of the leader of nb if it has to transfer leadership so that pods can start.
+    """Return the address of the leader of nb if it has to transfer leadership so that pods can start, or else None.
 
-    The leader must be in the NODE_IPS of every pod that is starting now. If there are none, the leader must be in the
-    Deployment's NODE_IPS, which the next pod will get. Return None if no live member is in every such list, because a
-    transfer could not help. Members at the addresses in ``stopping`` do not count as live.
+    The leader must be in the NODE_IPS of every pod that is starting now. If no pod is starting, the leader must be in
+    the Deployment's NODE_IPS, which the next pod will get.
+
+    Also return None if a transfer could not help, because no live member is in all of these lists. Members at the
+    addresses in ``stopping`` do not count as live.
     """
     if not is_required_at_start(view) or (leader := leader_host(view)) is None:
         return None

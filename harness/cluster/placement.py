@@ -65,8 +65,9 @@ def replace_advice(view: ClusterView, name: str, spare: str = "SPARE") -> str:
 def labels_needed(placement: Object) -> dict[str, str]:
     """Return the labels that a node must have to run the pod. The value is "" if a label only has to exist.
 
-    Since Kube-OVN v1.15.18, the labels from the chart's values (MASTER_NODES_LABEL) are in the node affinity. They take
-    precedence over any further labels in the nodeSelector, which are not moved between nodes.
+    Since Kube-OVN v1.15.18, the chart puts the labels from MASTER_NODES_LABEL in the node affinity. If the affinity
+    requires labels, only those are returned. Any further labels in the nodeSelector are omitted, because a plan must
+    not move them between nodes.
     """
     selector: dict[str, str] = dict(placement.get("nodeSelector") or {})
     named = [

@@ -17,11 +17,15 @@ See pkg/ovn_leader_checker in Kube-OVN.
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """The result of one check: ``ok``, ``warn`` or ``refused``, with the problem, its cause and the fix.
+    """The result of one check.
 
-    ``commands`` lists the commands to run in order, if the fix needs several. ``evidence`` names the sources of the
-    observation. ``hosts`` and ``databases`` give the scope, and are empty for the whole cluster. A plan that removes or
-    adds exactly these hosts fixes the problem, unless ``forbids_all`` is set.
+    ``verdict`` is ``ok``, ``warn`` or ``refused``. ``seen`` is the observed problem, ``why`` is its cause or
+    consequence, and ``todo`` is the suggested fix. ``commands`` lists the commands of the fix in order. ``evidence``
+    names the sources of the observation.
+
+    ``hosts`` and ``databases`` give the scope, and are empty for the whole cluster. The problem does not block a plan
+    that removes or adds all of these hosts, because that plan fixes it. If ``forbids_all`` is set, the problem blocks
+    such a plan too.
     """
 
     id: str
@@ -46,7 +50,11 @@ class Check:
 
     @property
     def one_line_fix(self) -> str:
-        """The fix in one line. It includes the commands unless they need manual inspection or a login."""
+        """The suggested fix on one line.
+
+        The commands are included if all of them are kubectl commands other than ``kubectl get``. Otherwise, the text
+        refers to ``ovnswap status -v``, because the operator has to read output or log in to a node.
+        """
         if any(not line.startswith("kubectl ") or line.startswith("kubectl get") for line in self.commands):
             return f"{self.todo} (ovnswap status -v shows the commands)"
         inline = "; ".join(command.partition("  # ")[0] for command in self.commands)

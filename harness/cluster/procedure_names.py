@@ -11,7 +11,7 @@ from enum import StrEnum
 
 class _StoredName(StrEnum):
     def __repr__(self) -> str:
-        # Digests hash the repr of a request, which must be the same for a member and for its plain string.
+        # Digests hash the repr of a request, so an enum member must have the same repr as its plain string.
         return repr(self.value)
 
 

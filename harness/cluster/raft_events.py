@@ -1,7 +1,8 @@
 """Events for the records that Raft servers write to their files. The simulator and real servers use the same types.
 
-The file is all that survives a crash, and ``ovsdb-tool check-cluster`` also checks files. Events are ordered within
-each file. Only ``sim`` also orders them across files.
+The events describe files because only a server's file survives a crash, and because ``ovsdb-tool check-cluster``
+checks the same data. The events of one file are always in chronological order. Only the ``sim`` backend also orders
+the events of different files.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ class EventSource(NamedTuple):
 class EntryAppended(NamedTuple):
     """A log entry was written at ``position``. Existing entries at or after that position are truncated first.
 
-    ``data`` identifies the entry by a command's ID or text, and may be None. ``servers`` is a configuration that maps
-    server IDs to addresses.
+    ``data`` identifies the entry's content by the ID or the text of its command, and may be None. For a configuration
+    entry, ``servers`` maps the server IDs to their addresses. It is None for other entries.
     """
 
     position: int
@@ -58,7 +59,12 @@ class LeftCluster(NamedTuple):
 
 
 class FileContents(NamedTuple):
-    """The contents of a file. ``base`` is the last index in its snapshot. ``led`` lists (term, leader) records."""
+    """The contents of a server's database file.
+
+    ``cid`` is the cluster ID, or None if it is not known yet. ``base`` and ``base_term`` are the index and term of the
+    last entry in the snapshot, and ``servers`` is the snapshot's configuration. ``entries`` is the log after the
+    snapshot. ``led`` lists the file's leader records as (term, server ID) pairs.
+    """
 
     cid: str | None
     base: int
@@ -111,7 +117,10 @@ RaftEventData: TypeAlias = (
 
 
 class RaftEvent(NamedTuple):
-    """An event at the time ``at`` on the executor's clock. Without an exact time, this is the time of the poll."""
+    """An event (``fact``) in the file ``source``, at the time ``at`` on the executor's clock.
+
+    If the backend does not know the exact time, ``at`` is the time at which it read the file.
+    """
 
     at: float
     source: EventSource

@@ -76,7 +76,8 @@ class ServerError(StatusError):
 
 
 _MESSAGE_END_PATTERN = (
-    r"(\b|\S*appctl: )"  # A client that is older than the server omits the newline after the server's text.
+    # If ovs-appctl is older than the server, its own error follows the server's message without a newline.
+    r"(\b|\S*appctl: )"
 )
 _ERROR_PATTERNS = (
     (rf"unknown cluster{_MESSAGE_END_PATTERN}", ErrorKind.UNKNOWN_CLUSTER),
@@ -352,7 +353,11 @@ def _content_lines(text: str) -> Iterator[tuple[int, str]]:
 
 
 def _find_next_line(kind: LineFormat, taken: int, lines: list[tuple[int, str]], position: int) -> int | None:
-    """Return the index of the next line if it is of ``kind``, or None. Skip unknown lines from future releases."""
+    """Return the index of the next line if it has the format ``kind``, or None.
+
+    The search starts at ``position``, and skips unknown lines that future OVS releases may print. ``taken`` is the
+    number of lines of this format that were already parsed.
+    """
     if taken and kind.occurrence is not Occurrence.ANY:
         return None
     while kind.label not in ("", _STORAGE_LABEL) and position < len(lines) and _is_unknown_field(lines[position][1]):

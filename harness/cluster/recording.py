@@ -14,10 +14,11 @@ from harness.cluster.client_history import History
 
 @dataclass(frozen=True, slots=True)
 class ServerState:
-    """The state of one node's server from ``at`` until the next entry.
+    """The state of one node's server from the time ``at`` until the next entry.
 
     ``role`` is leader, follower, candidate, ``joining``, ``leaving`` or ``disconnected``. It is "" while the server
-    does not respond. ``sid`` has four digits. ``members`` has the host of each server in this server's configuration.
+    does not respond. ``sid`` is the first four digits of the server ID. ``members`` has the host of each server in
+    this server's configuration.
     """
 
     at: float
@@ -39,7 +40,10 @@ class ServerTimeline:
 
 @dataclass(frozen=True, slots=True)
 class Margin:
-    """The number of failures that a database tolerates from ``at``. It is negative without quorum, None if unknown."""
+    """The number of failures that a database tolerates from the time ``at`` until the next entry.
+
+    The number is negative if the database has no quorum, and None if its members are unknown.
+    """
 
     at: float
     tolerated_failures: int | None
@@ -64,7 +68,11 @@ class RecordedStep:
 
 @dataclass(frozen=True, slots=True)
 class RecordedAttempt:
-    """One invocation of the command: the steps that started, the total number of steps, and the result."""
+    """One execution of a plan. A run has several if it was interrupted and resumed.
+
+    ``steps`` are the steps that started, ``total`` is the number of steps in the plan, and ``outcome`` describes how
+    the execution ended.
+    """
 
     steps: tuple[RecordedStep, ...]
     total: int
@@ -72,7 +80,10 @@ class RecordedAttempt:
 
 
 class MarkKind(Enum):
-    """The category of a timeline event: run progress, a fault, an operator action, a Raft event or a failure (BAD)."""
+    """The category of a timeline event: run progress, a fault, an operator action, a Raft event or a failure.
+
+    ``HANDS`` marks an operator action, and ``BAD`` marks a failure.
+    """
 
     RUN = "run"
     FAULT = "fault"
@@ -83,7 +94,7 @@ class MarkKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class TimelineEvent:
-    """An event on a run's timeline, with its time and description."""
+    """An event on a run's timeline. ``at`` is its time, and ``words`` is its description."""
 
     at: float
     kind: MarkKind
@@ -92,7 +103,10 @@ class TimelineEvent:
 
 @dataclass(frozen=True, slots=True)
 class RecordedMessage:
-    """A message between the servers on two hosts. ``is_link_down`` means that the link was down when it was sent."""
+    """A Raft message from the server on the host ``source`` to the server on the host ``target``.
+
+    ``words`` describes the message. ``is_link_down`` means that the link was down when the message was sent.
+    """
 
     at: float
     database: Database
@@ -106,8 +120,9 @@ class RecordedMessage:
 class Recording:
     """The timeline of one run on one backend.
 
-    ``focus_time`` is the time of the first failure, or else of the last fault. ``messages`` are the messages around
-    that time, which only ``sim`` captures. ``node_names`` maps hosts to node names.
+    ``margins`` has each database's fault tolerance over time, and ``marks`` has the events. ``focus_time`` is the time
+    of the first failure, or else of the last fault. ``messages`` are the Raft messages around that time, which only
+    the ``sim`` backend captures. ``node_names`` maps hosts to node names.
     """
 
     backend: str
@@ -125,6 +140,7 @@ class Recording:
 
     @property
     def bad(self) -> bool:
+        """Whether the run had a failure event, or ended with the verdict unsafe, stuck or failed."""
         return any(mark.kind is MarkKind.BAD for mark in self.marks) or self.verdict in ("unsafe", "stuck", "failed")
 
     @property

@@ -17,9 +17,13 @@ DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 DELETE_LAST_COST = 1000
 DELETE_FIRST_COST = -1000
 COST_SINCE = (1, 22)
+"""The first Kubernetes version that honors pod-deletion-cost by default."""
 
 BRAKE = 30
-"""The ``minReadySeconds`` of ovn-central while ovnswap replaces its pods. It marks a rollout that ovnswap paused."""
+"""The ``minReadySeconds`` of ovn-central while ovnswap replaces its pods.
+
+A paused Deployment with this value is assumed to have been paused by ovnswap.
+"""
 
 
 def has_deletion_cost(view: ClusterView) -> bool:
@@ -28,7 +32,10 @@ def has_deletion_cost(view: ClusterView) -> bool:
 
 
 def may_have_deletion_cost(view: ClusterView) -> bool:
-    """Check whether Kubernetes honors pod-deletion-cost or has an unknown version. Setting it is always harmless."""
+    """Check whether Kubernetes may honor pod-deletion-cost, because its version supports it or is unknown.
+
+    Setting the annotation is harmless on a version that ignores it.
+    """
     return not view.knows(Fact.KUBERNETES) or view.versions.kubernetes >= COST_SINCE
 
 
@@ -42,10 +49,10 @@ def outdated_pods(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 
 def rejected_pods(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """Return the failed pods on unlabeled nodes that have no active pod.
+    """Return the Failed pods that a kubelet has rejected because their node lost the ovn-central label.
 
-    A starting kubelet rejects its pods if the node has lost the label. A failed pod on a labeled node is only a
-    leftover object.
+    A kubelet rejects such pods when it restarts. Nodes that have the label or an active pod are skipped, because a
+    Failed pod there is only a leftover object.
     """
     pods = view.pods_of(workload.app)
     served = {pod.node for pod in pods if pod.active} | {node.name for node in view.labelled()}
@@ -81,7 +88,8 @@ def cost_to_keep(view: ClusterView, mine: Pod) -> int:
 def deletion_sort_key(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool, bool, int, float]:
     """Return the ReplicaSet's sort key for ``pod``. The pod with the lowest key is deleted first.
 
-    ``counts`` sets whether the deletion cost applies. By default, :func:`may_have_deletion_cost` decides.
+    ``counts`` specifies whether the key includes the pod's deletion cost. By default,
+    :func:`may_have_deletion_cost` decides.
     """
     counted = may_have_deletion_cost(view) if counts is None else counts
     return (
@@ -146,8 +154,8 @@ def _is_close(first: Pod, second: Pod) -> bool:
 def scale_in_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
     """Return the pods that may be deleted when the workload is scaled down by one replica.
 
-    During a rollout, the larger ReplicaSet shrinks regardless of its template. If the sizes are equal, each ReplicaSet
-    contributes a candidate.
+    During a rollout, the larger ReplicaSet shrinks regardless of its template. If several ReplicaSets have that size,
+    the result includes the pod that each of them would delete first.
     """
     sets: dict[tuple[str, str], list[Pod]] = {}
     for pod in view.pods_of(workload.app):

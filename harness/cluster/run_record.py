@@ -30,9 +30,10 @@ MAX_RECORDS = 10
 class RunRecord:
     """The record of one run. Times are in UTC.
 
-    ``node`` and ``spare`` are the command's arguments. ``step`` has the form ``14/35 roll pod 2 of 4``. ``safe`` is
-    True if the run is at a safe point, and ``said`` is the reason why it ended. ``members`` lists the ovn-central nodes
-    before the run. ``backups`` lists the backup files that it created on ``host``.
+    ``node`` and ``spare`` are the command's arguments, and ``at_once`` is the value of ``--ovs-batch-size``. ``who``
+    is the user who started the run, on the machine ``host``. ``step`` has the form ``14/35 roll pod 2 of 4``. ``safe``
+    is True if the run is at a safe point, and ``said`` is the reason why it ended. ``members`` lists the ovn-central
+    nodes before the run. ``backups`` lists the backup files that the run created on ``host``.
     """
 
     run_id: str
@@ -119,8 +120,8 @@ def load(text: str) -> tuple[RunRecord, ...]:
 def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
     """Return the latest run that can be resumed or rolled back, or None.
 
-    An unfinished run is ignored if a later run completed a membership change. Such records exist because plan.sh and
-    earlier releases do not mark the earlier run as superseded.
+    An unfinished run is ignored if a later run completed a membership change. The earlier run can still be recorded as
+    unfinished then, because plan.sh and older releases of ovnswap do not mark it as ``continued``.
     """
     for record in reversed([*records]):
         if record.is_open:
@@ -144,9 +145,11 @@ def _supersedes_earlier_runs(record: RunRecord) -> bool:
 def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
     """Return ``records`` with ``new`` at the end, replacing the earlier state of the same run.
 
-    Open runs become ``continued`` if ``new`` completed a membership change, or if it concerns the same nodes, including
-    nodes that a recovery treats as gone. A membership change stays open after a recovery from the copy on one of its
-    nodes, and after a repair of its new node.
+    An unfinished run is marked as ``continued`` if ``new`` completed a membership change, or if both runs concern the
+    same node. Nodes that a recovery treats as permanently lost also count as its nodes.
+
+    There are two exceptions, in which an unfinished membership change must still be resumed. One is a recovery that
+    only uses the copy on one of the change's nodes. The other is a repair of the change's new node.
     """
     kept = []
     for record in records:

@@ -27,9 +27,10 @@ def read(metadata: Mapping[str, Any]) -> dict[str, int]:
 
 
 def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) -> dict[str, Any]:
-    """Return the patch that changes ``field`` from ``current`` to ``value`` and saves or discards its previous value.
+    """Return the patch that changes the Deployment's ``field`` from ``current`` to ``value``.
 
-    ``saved`` holds the values that the Deployment's annotations contain now.
+    If ``value`` is the temporary value that a run uses, the patch also saves a nonzero ``current`` in an annotation.
+    Otherwise, it removes an existing annotation. ``saved`` holds the values that the annotations contain now.
     """
     patch: dict[str, Any] = {"spec": {field: value}}
     is_temporary = value == _TEMPORARY_VALUES[field]

@@ -8,11 +8,14 @@ from pathlib import Path
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
 
 FIRST_ADDRESS_OCTET = 3
-"""Nodes get .3, .4, .5 ... as in the documentation's example cluster."""
+"""The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
 
 
 EXAMPLE_VERSIONS = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
-"""The last Kube-OVN release without saved Raft headers, with Kubernetes 1.20 and the OVS of Debian 12.
+"""The default versions of a :class:`ClusterSpec`.
+
+They are Kubernetes 1.20, the OVS of Debian 12, and the last Kube-OVN release whose start script does not save the Raft
+header (the cluster ID and server ID) in a separate file.
 
 Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
 """
@@ -39,9 +42,10 @@ class DatabaseFile:
 
 @dataclass(frozen=True, slots=True)
 class ServerId:
-    """The ID prefix of the first server of ``database`` on the node at ``address``.
+    """The ID prefix to give to the first server of ``database`` that is created on the node at ``address``.
 
-    ``begins`` consists of hexadecimal digits, with the hyphens of a UUID if there are more than eight.
+    ``begins`` is the prefix. It consists of hexadecimal digits, with the hyphens of a UUID if there are more than
+    eight.
     """
 
     database: Database
@@ -58,7 +62,8 @@ class ClusterSpec:
     Attributes:
         election_timer_ms: The Raft election timer in milliseconds. Kube-OVN patches it to 5000. It is subject
           to the backend's time scale.
-        placement: ``selector`` or ``affinity``.
+        placement: Whether ovn-central selects its nodes with a nodeSelector (``selector``) or with node affinity
+          (``affinity``).
         time_scale: Real seconds per second of the simulated cluster (``ovsdb`` only).
         extra_workloads: True adds ovn-ic-controller and ovs-ovn-dpdk, which also have OVN_DB_IPS. A tuple adds only the
           named workloads.
@@ -68,7 +73,7 @@ class ClusterSpec:
         down: The nodes that are powered off from the start.
         deleted: The nodes in ``down`` whose Node object has been deleted.
         files: Initial database files (``sim`` only). A member without a file gets a copy of another member's.
-        ids: The server IDs of the real cluster.
+        ids: The server IDs to use, so that a simulated copy shows the same IDs as the real cluster.
         clusters: The cluster IDs, as pairs of a database name such as ``nb`` and an ID.
         begin: The (fault, node) pairs to inject before any change. See :mod:`harness.rehearsal.faults.initial`.
         namespace: The namespace of ovn-central.
@@ -116,7 +121,11 @@ class ClusterSpec:
         return tuple(f"172.18.0.{FIRST_ADDRESS_OCTET + index}" for index in range(self.members + self.spares))
 
     def first_ids(self, address: str) -> dict[str, str]:
-        """Return the prefixes of the first IDs generated at ``address``, keyed like ``nb server``, ``nb cluster``."""
+        """Return the prefixes of the first server and cluster IDs that the node at ``address`` must generate.
+
+        The keys have the form ``nb server`` or ``nb cluster``. Only the first node gets cluster IDs, because it
+        bootstraps the clusters.
+        """
         prefixes = {
             f"{server_id.database} server": server_id.begins for server_id in self.ids if server_id.address == address
         }
@@ -131,7 +140,8 @@ class ClusterSpec:
 def with_installation(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
     """Return ``spec`` with the namespace, label, directory and clients of ``view``, as far as they are known.
 
-    OVN_VERSION_COMPATIBILITY is set unless ``view`` shows that it is empty. Its value makes no difference to a lab.
+    The result has OVN_VERSION_COMPATIBILITY set unless ``view`` shows that the variable is empty. It always gets the
+    chart's default value, because a lab only distinguishes between an empty and a non-empty value.
     """
     return replace(
         spec,

@@ -11,7 +11,7 @@ MAX_LINE_LENGTH = 400
 
 
 class FailureCause(Enum):
-    """A reason why ovn-central fails to start. A cause must be fixed before the causes that follow it here."""
+    """A reason why ovn-central fails to start. If there are several, they must be fixed in the order listed here."""
 
     DISK_FULL = auto()
     TLS_MISSING = auto()
@@ -36,7 +36,7 @@ class PodLog:
     failures: tuple[StartFailure, ...]
 
 
-# The redaction in collect.sh keeps these phrases, so update both lists together.
+# collect.sh redacts logs but keeps these phrases. If you change them, update its list too.
 _PHRASES = {
     FailureCause.DISK_FULL: re.compile(r"No space left on device|Disk quota exceeded"),
     FailureCause.TLS_MISSING: re.compile(
@@ -60,7 +60,8 @@ def find_start_failures(log: str) -> tuple[StartFailure, ...]:
             continue
         match = _DATABASE.search(line)
         database = "" if match is None else match[1] or match[2] or f"{match[3].lower()}b"
-        # Connections and requests also report syntax errors and "End of file".
+        # Errors about connections and requests also contain "syntax error" and "End of file". Such a line shows a
+        # damaged file only if it names a database.
         if database or cause is not FailureCause.DAMAGED_FILE:
             failures[cause, database] = StartFailure(cause, database, line)
     return tuple(failures.values())

@@ -27,9 +27,10 @@ RESTARTED_EMPTY = "the server restarted with an empty database and considers its
 
 
 class Moment(NamedTuple):
-    """The time of a report, as ``at`` seconds on a clock or as a ``line`` of the chronological input ``text``.
+    """The time of a report: a timestamp, a position in the input, or both.
 
-    ``at`` is None and ``text`` is "" if they are unknown.
+    ``at`` is the timestamp in seconds, or None if it is unknown. ``text`` names the input that contains the report, or
+    is "" if it is unknown, and ``line`` is the line number. The lines of one input are in chronological order.
     """
 
     at: float | None = None
@@ -58,11 +59,11 @@ class Statement:
 
 
 def resolve_reports(statements: Iterable[Statement], node_at: Callable[[str], str | None]) -> tuple[Report, ...]:
-    """Return the authoritative report for each server. ``derived`` reports are inferred from other servers.
+    """Return the authoritative report for each server. A report inferred from another server is marked ``derived``.
 
-    ``statements`` must be in input order. ``node_at`` maps a host to its node, and returns None if no report should be
-    inferred for that host. Raise :class:`BadInput` if two reports of one server list different members and their order
-    is unknown.
+    ``statements`` must be in input order. ``node_at`` maps a host to its node name, and returns None if no report
+    should be inferred for that host. Raise :class:`BadInput` if two reports of one server list different members and
+    their order is unknown.
     """
     newest: dict[tuple[str, str], Statement] = {}
     for statement in statements:
@@ -78,7 +79,10 @@ def resolve_reports(statements: Iterable[Statement], node_at: Callable[[str], st
 
 
 def resolve_poll(reports: Iterable[Report], nodes: Iterable[Node]) -> tuple[Report, ...]:
-    """Resolve the reports from one poll of a real cluster. Response times vary, so their order counts as unknown."""
+    """Return the authoritative report for each server, from one round of queries of a real cluster.
+
+    Response times vary, so the order of the reports is treated as unknown.
+    """
     statements = [Statement(report, Moment()) for report in reports]
     queried = {statement.report.node for statement in statements}
     return resolve_reports(statements, {node.address: node.name for node in nodes if node.name in queried}.get)
@@ -97,9 +101,8 @@ def _newer_report(before: Statement, after: Statement) -> Statement:
         return after
     first, second = before.status, after.status
     if first is not None and second is not None and _member_ids(first) != _member_ids(second):
-        if first.log_end != second.log_end and _has_comparable_terms(
-            first, second
-        ):  # Every membership change adds a log entry.
+        # Every membership change adds a log entry, so the status with the longer log is the later one.
+        if first.log_end != second.log_end and _has_comparable_terms(first, second):
             return after if second.log_end > first.log_end else before
         raise BadInput(
             f"{after.moment.text}, line {after.moment.line}: this status of the {after.report.database} server on "
@@ -113,7 +116,8 @@ def _newer_report(before: Statement, after: Statement) -> Statement:
 def _health_rank(statement: Statement) -> tuple[bool, bool, int]:
     """Return a sort key that is higher for a healthier server.
 
-    If the server is not serving, a status ranks below an error, so that the more informative report is selected.
+    The caller selects the lowest key. Among reports of a server that is not a working member, a status therefore ranks
+    below an error, because the status is more informative.
     """
     status = statement.status
     serves = status is not None and status.is_member and status.has_leader
@@ -124,7 +128,8 @@ def _health_rank(statement: Statement) -> tuple[bool, bool, int]:
 def _compare_reports(first: Statement, second: Statement) -> int:
     """Order two statements like :meth:`Moment.order`, but prefer Raft state to timestamps.
 
-    A term never decreases. Within one term, the time since a server's last election increases.
+    The statement with the higher term is the later one. Within one term, the later statement shows a longer time since
+    the server's last election.
     """
     before, after = first.status, second.status
     if before is not None and after is not None and _has_comparable_terms(before, after):
@@ -143,10 +148,10 @@ def _has_comparable_terms(first: MemberStatus, second: MemberStatus) -> bool:
 
 
 def _has_restarted_empty(status: MemberStatus, others: Sequence[MemberStatus]) -> bool:
-    """Check whether a server leads a single-member configuration although its cluster has more members.
+    """Check whether the server that reported ``status`` has restarted without its database file.
 
-    If another server also has a longer log, this server has lost its file and has not yet been contacted by its peers
-    (kubeovn/kube-ovn#7138).
+    Such a server leads a single-member configuration until its peers contact it (kubeovn/kube-ovn#7138). The evidence
+    is a status in ``others`` that has the same cluster ID, more members and a longer log.
     """
     return (
         status.is_leader
@@ -198,9 +203,10 @@ def _authoritative_statements(
 
 
 def _most_trusted_report(statements: Iterable[Statement], cluster: str | None) -> Statement | None:
-    """Return the report to trust about the other servers of ``cluster``. This module calls it the witness.
+    """Return the statement to trust about the other servers of ``cluster``. This module calls it the witness.
 
-    This is the leader's. A follower's is used if the leader was not queried, or not since the membership changed.
+    It is normally the leader's statement. A follower's statement is used if the leader was not queried, or if the
+    membership has changed since the leader was queried.
     """
     in_cluster = [
         (statement.status, statement)
@@ -284,8 +290,8 @@ def _are_consistent(own_status: MemberStatus | None, inferred: MemberStatus) -> 
 def _is_lost(status: MemberStatus, leader: MemberStatus | None) -> bool:
     """Check whether a server failed after it reported ``status``, given that its ``leader`` no longer hears from it.
 
-    The result is False if the leader may itself be partitioned. That is the case if it has no responses from a
-    majority, and the server also reported that it had not heard from the leader.
+    The result is False if the leader may be the one that is partitioned. That is the case if the leader has no
+    responses from a majority, and ``status`` shows that the server had not heard from the leader either.
     """
     if leader is None or not leader.is_leader or not (status.is_member and status.has_leader):
         return False
@@ -299,8 +305,9 @@ def _is_lost(status: MemberStatus, leader: MemberStatus | None) -> bool:
 
 
 def _is_superseded(statement: Statement, trusted_report: Statement) -> bool:
-    """Check whether a report is older than ``trusted_report`` and claims a leadership or membership that has since
-    ended.
+    """Check whether ``statement`` is older than ``trusted_report`` and describes a role that has since ended.
+
+    This is the case if the server reported itself as the leader, or as a member that the leader no longer lists.
     """
     status, now = statement.status, trusted_report.status
     assert now is not None
@@ -311,7 +318,10 @@ def _is_superseded(statement: Statement, trusted_report: Statement) -> bool:
 
 
 def _without_status(own: Statement, reason: str) -> Statement:
-    """Replace the statement's status with the error ``reason``. Keep a storage error instead, because it persists."""
+    """Return the statement ``own`` with its status replaced by the error ``reason``.
+
+    If the status shows a storage error, use that error instead, because it does not go away by itself.
+    """
     storage = own.status.storage if own.status is not None else None
     error = reason if storage in (None, "ok") else f"status: {storage}"
     return replace(own, report=replace(own.report, status=None, error=error))
@@ -326,7 +336,7 @@ def is_responsive(leader: MemberStatus, entry: ServerEntry) -> bool:
     connection state and the server's log position.
     """
     linked = {item.nickname for item in leader.connections if item.connected}
-    # A connection that was opened before the server joined remains unnamed.
+    # The status shows the name 0000 for a connection that was opened before the peer joined.
     if linked.isdisjoint((entry.nickname, "0000")):
         return False
     if leader.disconnections is None:
@@ -338,8 +348,12 @@ def is_responsive(leader: MemberStatus, entry: ServerEntry) -> bool:
 
 
 def _infer_status(trusted_status: MemberStatus, entry: ServerEntry, leader: str) -> MemberStatus:
-    """Infer the status of the server of ``entry`` under ``leader``. Its ``server_id`` has only four digits."""
-    leads = entry.nickname == leader and not trusted_status.is_leader  # Two servers may have the same four-digit ID.
+    """Infer the status of the server ``entry`` from the status of one of its peers, ``trusted_status``.
+
+    ``leader`` is the leader's nickname. The ``server_id`` of the result has only four digits.
+    """
+    # If the leader itself reported, no peer can be the leader, even one with the same four-digit ID.
+    leads = entry.nickname == leader and not trusted_status.is_leader
     return MemberStatus(
         nickname=entry.nickname,
         database=trusted_status.database,

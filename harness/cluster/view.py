@@ -26,8 +26,10 @@ OVS_POD_SELECTOR = "app in (ovs,ovs-dpdk)"
 class Database(Enum):
     """One of OVN's two clustered databases.
 
-    ``schema`` is the OVSDB name. ``raft_port`` and ``client_port`` are Kube-OVN's TCP ports. ``file`` and ``header``
-    are file names in ``/etc/ovn``, which is ``/etc/origin/ovn`` on the node.
+    ``schema`` is the OVSDB name. ``raft_port`` and ``client_port`` are Kube-OVN's TCP ports. ``file`` is the name of
+    the database file. ``header`` is the name of the saved Raft header, a file in which Kube-OVN keeps the cluster ID
+    and the server ID. Both files are in ``/etc/ovn``, which is ``/etc/origin/ovn`` on the node by default. ``control``
+    is the server's ovs-appctl socket.
     """
 
     NB = "nb"
@@ -161,7 +163,10 @@ class MemberStatus:
 
     @property
     def is_member(self) -> bool:
-        """Whether the server reports "cluster member". It may still be absent from the configuration (ovsdb/raft.c)."""
+        """Whether the server reports "cluster member".
+
+        A server can report this although the configuration does not list it (ovsdb/raft.c).
+        """
         return self.status == "cluster member"
 
     @property
@@ -181,8 +186,8 @@ class MemberStatus:
     def own_term_committed(self) -> bool:
         """Whether a leader has committed the first entry of its own term.
 
-        The leader's ``next_index`` for itself stays at the log end at the time of its election, which is the index of
-        that entry (ovsdb/raft.c). If that number is missing, require that no entry is uncommitted.
+        A leader's ``next_index`` for itself is set at its election and never changes, so it is the index of that first
+        entry (ovsdb/raft.c). If the status does not show it, require that all entries are committed.
         """
         first = next((s.next_index for s in self.servers if s.is_self), None)
         if first is None:
@@ -275,7 +280,7 @@ class Workload:
     """A Deployment, DaemonSet or StatefulSet. The pod counts come from its ``status``.
 
     Attributes:
-        template: The desired template hash.
+        template: The pod-template-hash that the workload's pods should have.
         strategy: RollingUpdate or OnDelete.
         max_surge: The maxSurge setting as a number of pods.
         max_unavailable: The maxUnavailable setting as a number of pods.
@@ -284,7 +289,7 @@ class Workload:
         unsupported: (problem, cause, fix) if the procedures do not support the workload's setup, or else (). An
           optional fourth item is the finding ID, which defaults to unsupported-mode.
         saved: The previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
-        settings: None if the input does not contain the workload's object.
+        settings: Further settings that plans rely on, or None if the input does not contain the workload's object.
         sets_version_compatibility: Whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show it
           (see :mod:`harness.cluster.nb_leader`).
     """
@@ -356,8 +361,9 @@ class DatabaseCopy:
     def covers(self, other: DatabaseCopy) -> bool:
         """Check whether this copy is certain to contain every acknowledged write in ``other``.
 
-        Copies are compared like election candidates: by the term of the last entry, then by its index (Raft 5.4.1).
-        Commit indexes are checked first, because every eligible copy with a longer log contains the committed entries.
+        Like Raft's election restriction, this compares the term of the last entry, then its index (Raft 5.4.1). Commit
+        indexes are checked first. If one copy has committed up to the last index of the other, it has every
+        acknowledged write of the other, regardless of the terms.
         """
         lowest = self.term if self.name else 0
         if self.commit >= other.index:
@@ -369,10 +375,11 @@ class DatabaseCopy:
 
 @dataclass(frozen=True, slots=True)
 class NodeFiles:
-    """The database directory of a node. ``names`` are sorted, and None if the directory was not listed.
+    """The database directory of a node.
 
-    ``copies`` describe the files' content, except for servers that answer and have a leader. ``problems`` are the files
-    that were not read completely, so a missing copy does not imply an empty disk.
+    ``names`` are the sorted file names, or None if the directory was not listed. ``copies`` describe the content of
+    the files that were read. The file of a server that responds and has a leader is not read. ``problems`` lists the
+    files that were not read completely. A file can therefore hold data even if it has no entry in ``copies``.
     """
 
     node: str
@@ -410,7 +417,7 @@ class Versions:
 
 
 class Remark(NamedTuple):
-    """An input line that makes the input less reliable.
+    """A line of pasted input that makes the input less reliable, because it may change the cluster or is unknown.
 
     ``place`` is the line's location. ``outdated`` lists the parts of the cluster that the line may have changed after
     they were inspected (``nb``, ``sb``, ``the pods``, ``the nodes``). It is empty for an unrecognized line.
@@ -423,10 +430,11 @@ class Remark(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ClusterView:
-    """The state of a cluster at one poll.
+    """The state of a cluster at one point in time: its nodes, pods and workloads, and the status of each server.
 
     ``at`` is seconds on the executor's clock. ``reports`` has one item for each database and queried node. ``unknown``
-    lists the facts that the source did not provide. The corresponding fields hold defaults, which are not evidence.
+    lists the facts that the source did not provide. The corresponding fields hold defaults, which may not be true of
+    the cluster.
     """
 
     at: float
@@ -521,14 +529,14 @@ class ClusterView:
         return cached
 
     def leader(self, database: Database) -> tuple[str, MemberStatus] | None:
-        """Return the (node, status) of the leader with the highest term in :meth:`cluster_id`, or None.
+        """Return the (node, status) of the leader of the main cluster (see :meth:`cluster_id`), or None.
 
-        Within one term, prefer the higher commit index, then the longer log.
+        If several servers report themselves as leader, prefer the highest term, then the highest commit index, then
+        the longest log.
         """
         candidates = self.leaders(database)
-        if len(candidates) == 1 and candidates[0][1].cluster_id == self.cluster_id(
-            database
-        ):  # Fast path for the common case.
+        # Fast path for the common case of a single leader.
+        if len(candidates) == 1 and candidates[0][1].cluster_id == self.cluster_id(database):
             return candidates[0]
         if candidates:
             cluster = self.cluster_id(database)

@@ -15,7 +15,10 @@ class WorkloadSettings:
 
     max_surge: str
     max_unavailable: str
-    """The unresolved values from a Deployment's strategy, because a percentage depends on the replica count."""
+    """``max_surge`` and ``max_unavailable`` as they appear in a Deployment's strategy, such as ``1`` or ``25%``.
+
+    Percentages are not converted to pod counts, because a plan changes the replica count.
+    """
     progress_deadline: int | None
     has_readiness_probe: bool | None
     has_one_pod_per_node: bool | None
@@ -31,7 +34,8 @@ def read(item: Object, container: Object) -> WorkloadSettings:
     """Return the settings of the workload ``item``, whose main container is ``container``."""
     metadata, spec = item["metadata"], item["spec"]
     rolling = (spec.get("strategy") or {}).get("rollingUpdate") or {}
-    # The API server sets this field in every Deployment. Older cluster files omit it, along with probes and affinity.
+    # The API server sets progressDeadlineSeconds in every Deployment. If it is missing, the object comes from an older
+    # cluster file, which also omits the probes and the affinity.
     is_complete = "progressDeadlineSeconds" in spec
     owners = (owner for owner in metadata.get("ownerReferences") or [] if owner.get("controller"))
     return WorkloadSettings(
