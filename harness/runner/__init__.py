@@ -3,9 +3,9 @@
 The runner skips steps that are already done, waits for each precondition, performs the action and waits for its result.
 An interrupted run therefore resumes from the cluster's actual state.
 
-Start with ``runner.py``. ``session.py`` passes each poll and each change to the monitor of :mod:`harness.invariants`,
-``journal.py`` records the run, and ``end_check.py`` checks the final state. The main tests are
-``tests/unit/runner/test_runner.py`` and ``tests/integration/operations``.
+Start with ``runner.py``. ``session.py`` passes each polled cluster view and each change to the monitor of
+:mod:`harness.invariants`, ``journal.py`` records the run, and ``end_check.py`` checks the final state. The main tests
+are ``tests/unit/runner/test_runner.py`` and ``tests/integration/operations``.
 
 On a real cluster, ``write_probe.py`` measures write stalls with a test write every 2 s. Before Kube-OVN v1.13, the
 interval is at least 10 s, because ovn-northd in those releases recomputes all flows after every change.

@@ -15,7 +15,10 @@ from harness.runner.runner import Progress
 
 
 class AuditTrail:
-    """Records audit evidence by calling ``note``. Unavailable information is omitted and does not fail the run."""
+    """A recorder of audit evidence, which writes each item to the journal with the callback ``note``.
+
+    Information that is unavailable is omitted, and does not fail the run.
+    """
 
     def __init__(self, executor: Executor, note: Callable[..., None]) -> None:
         self._executor = executor
@@ -23,7 +26,7 @@ class AuditTrail:
         self._view: ClusterView | None = None
 
     def record_progress(self, progress: Progress, view: ClusterView | None) -> None:
-        """Record the evidence for a step's progress event. ``view`` is the latest poll."""
+        """Record the evidence for a step's progress event. ``view`` is the latest state of the cluster."""
         if progress.kind == "started":
             self._view = view
             if progress.number == 1:

@@ -20,10 +20,11 @@ SETTLE_TIMEOUT = 120.0
 
 @dataclass(frozen=True, slots=True)
 class EndCheckResult:
-    """The end state of a run: each database's members and leader, health problems, violations and lost rows.
+    """The end state of a run: each database's members and leader, health problems, violations and lost writes.
 
-    ``abandoned_rows`` describes the rows that were written to an abandoned cluster, and where they are stored.
-    ``unchecked_databases`` lists the databases whose rows could not be read, because no live member responded.
+    ``lost`` describes the acknowledged writes that a server lacks. If a database was split into two Raft clusters and
+    the run kept only one, ``abandoned_rows`` describes the rows that were written to the other, and where they are
+    stored. ``unchecked_databases`` lists the databases whose rows could not be read, because no live member responded.
     """
 
     members: Mapping[str, tuple[str, ...]]
@@ -96,7 +97,10 @@ def check_end_state(
 
 
 def _describe_abandoned_rows(end: EndState, monitor: Monitor) -> Iterator[str]:
-    """Describe the rows that clients wrote to an abandoned cluster, with their location and how to restore them."""
+    """Describe the rows that clients wrote to a second Raft cluster which the run has discarded.
+
+    Each description names the file that still stores the rows, and explains how to re-create them.
+    """
     if end.history is None:
         return
     for database in DATABASES:

@@ -42,8 +42,8 @@ class FileJournal:
     ``run_fields`` holds additional fields for the ``run`` event, such as the command, the nodes and the plan. Data that
     could not be written is buffered and written before the next line, so later lines never follow a partial one.
 
-    If ``complain`` is set, write errors are not raised once the first step has started. The callback is called once for
-    each series of failures instead.
+    If the callback ``complain`` is given, write errors are not raised once the first step has started, so that they
+    cannot stop a change. Instead, ``complain`` receives the first error of each series of failed writes.
     """
 
     def __init__(self, path: Path, complain: Callable[[OSError], None] | None = None) -> None:

@@ -34,7 +34,7 @@ class Restart:
 
 
 class RestartWatcher:
-    """Compares restart counts with those in ``view``, which shows the cluster at the start of a step."""
+    """A detector of container restarts in the ovn-central pods since ``view``, the state at the start of a step."""
 
     def __init__(self, executor: Executor, view: ClusterView) -> None:
         self.latest: Restart | None = None
@@ -45,7 +45,7 @@ class RestartWatcher:
         """Return the restarts since the previous call. Each pod's log is read once for each restart."""
         restarts = []
         for pod in view.pods_of(CENTRAL):
-            # A pod whose NODE_IPS lacks its own address is a placeholder, which is expected to exit.
+            # A pod whose NODE_IPS lacks its own address is expected to keep exiting until the rollout replaces it.
             if pod.restarts > self._counts.get(pod.name, 0) and pod.address in node_ips_of(pod):
                 self._counts[pod.name] = pod.restarts
                 self.latest = self._describe(view.namespace, pod.name, f"pod {pod.name} on {pod.node} restarted")

@@ -1,4 +1,4 @@
-"""Record the polls, steps, faults and messages of one run for a report's timeline."""
+"""Record the server states, steps, faults and Raft messages of one run, for the timeline in a report."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ from harness.cluster.recording import (
 from harness.runner import Progress
 
 MESSAGE_WINDOW = 5.0
-"""The seconds of messages to keep before and after the event of interest: the first failure or last fault."""
+"""The seconds of Raft messages to keep before and after the first failure, or else the last fault."""
 MIN_MESSAGES, MAX_MESSAGES = 16, 80
-"""The minimum and maximum number of messages to keep, nearest to the event of interest first.
+"""The minimum and maximum number of Raft messages to keep. Those nearest to the failure or fault are preferred.
 
 The minimum applies even if it needs messages outside :data:`MESSAGE_WINDOW`.
 """
 
 
 class RunRecorder:
-    """Collects state changes from the runner, the lab and the checker. :meth:`recording` returns the result.
+    """A collector of the state changes of one run. :meth:`recording` returns them as a timeline.
 
-    ``note`` is called immediately for each change in a server's state or a database's fault tolerance, so that the
-    timeline can be rebuilt from the journal.
+    The callback ``note`` writes a journal event. It is called immediately for each change in a server's state or a
+    database's fault tolerance, so that the timeline can be rebuilt from the journal.
     """
 
     def __init__(self, note: Callable[..., None] | None = None) -> None:

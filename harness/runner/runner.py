@@ -1,4 +1,4 @@
-"""Run a plan on an executor. For each step: poll, act, wait for completion and write to the journal.
+"""Run a plan on an executor. For each step: query the cluster, act, wait for completion and write to the journal.
 
 Every decision is based on the cluster's current state. A step that is already satisfied is skipped. If a precondition
 does not hold, the runner waits for it and then fails. A run that was killed at any point can therefore be resumed by
@@ -33,16 +33,19 @@ MEMBERSHIP_VERBS = ("remove", "add", "replace")
 """The operations that change the membership."""
 
 PRECONDITION_TIMEOUT = 90.0
-"""The timeout for a precondition, in cluster seconds. It is long enough for elections and readiness probes."""
+"""The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
 
 LOAD_SECONDS_PER_BYTE = 2.5e-6
-"""Cluster seconds allowed per byte for a server to load its database from a peer and from disk.
+"""The extra time that a step gets for each byte of the database, in seconds on the executor's clock.
 
-This is three times the rate measured with 60 MB on a busy machine.
+It applies to steps in which a server loads its database from a peer or from disk. The value is three times the time
+per byte that was measured with 60 MB on a busy machine.
 """
 
 SPLIT_BRAIN_TIMEOUT = 60.0
-"""Cluster seconds that a step keeps waiting after a second cluster was bootstrapped. Clients write to both meanwhile.
+"""The seconds on the executor's clock for which a step keeps waiting after a second Raft cluster has appeared.
+
+The step then fails, because clients write to both clusters in the meantime.
 """
 
 MAX_ATTEMPTS = 3
@@ -76,7 +79,7 @@ class RunResult:
 
     @property
     def kicks(self) -> int:
-        """The number of member removals that servers accepted. If it is 0 after a replacement, nothing was replaced."""
+        """The number of kicks that servers accepted. If it is 0 after a replacement, no member was removed."""
         removals = [o for o in self.outcomes if o.outcome == "done" and isinstance(o.step, Kick | Remove)]
         return sum(not outcome.reply or outcome.reply.startswith(KICK_ACCEPTED_PREFIXES) for outcome in removals)
 
@@ -104,7 +107,7 @@ class StopControl(Protocol):
     """Decides between steps whether a run continues."""
 
     def before(self, number: int, view: ClusterView) -> str:
-        """Return the reason to stop before step ``number``, or "" to continue. ``view`` is a fresh poll.
+        """Return the reason to stop before step ``number``, or "" to continue. ``view`` is the current cluster state.
 
         Raise an error if the run must stop even though it is not at a safe point.
         """
@@ -112,7 +115,7 @@ class StopControl(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """A simulated operator's speed. The runner waits ``between`` seconds on the executor's clock after a step."""
+    """A simulated operator's speed. ``between`` is the pause between two steps, in seconds on the executor's clock."""
 
     between: float = 0.0
 
@@ -130,7 +133,8 @@ class Runner:
         pace: Pace = Pace(),
         control: StopControl | None = None,
     ) -> None:
-        # Other procedures are run as written, so that a rehearsal shows their own faults.
+        # Only ovnswap's own, Python and guided procedures get the StartGuard's leadership transfers. Other procedures
+        # run exactly as written, so that a rehearsal reveals their defects.
         protected = is_guarded(plan.procedure) or plan.procedure == ProcedureName.GUIDED
         self._executor = StartGuard(executor, self._report_restarts, enabled=protected)
         self._watched: tuple[int, Step, RestartWatcher] | None = None
@@ -161,7 +165,7 @@ class Runner:
             StepFailed: A step did not complete.
             Inconclusive: The outcome of a mutation is unknown.
             Interrupted: The operator pressed Ctrl-C.
-            StoppedSafe: The control stopped the run.
+            StoppedSafe: The :class:`StopControl` stopped the run between two steps.
         """
         if refusals := self._plan.refusals:
             more = f" (and {len(refusals) - 1} more)" if len(refusals) > 1 else ""
@@ -190,7 +194,9 @@ class Runner:
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
-                with suppress(OvnswapError):  # If OVN_DB_IPS was reverted and lacks a leader, client writes stall.
+                # Client writes stall if the leader is missing from their OVN_DB_IPS, for example because another tool
+                # has reverted it. Transfer leadership away from such members before stopping.
+                with suppress(OvnswapError):
                     for host in sorted(find_members_unknown_to_clients(view := self._executor.view())):
                         transfer_leadership_away(self._executor, view.name_at(host))
             raise
@@ -232,7 +238,7 @@ class Runner:
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
-        if self._journal is not None:  # Only the journal uses the commands.
+        if self._journal is not None:  # Build the step's commands only if there is a journal to record them.
             self._write_journal(
                 "step", number=number, step=step.as_dict(), commands=list(step.commands(view)), at=started
             )
@@ -375,7 +381,10 @@ class Runner:
 
 
 def procedure_option(procedure: str) -> str:
-    """Return the option that ``resume`` and ``abort`` need for a run of ``procedure``, with a leading space, or ""."""
+    """Return the ``--procedure`` option that ``resume`` and ``abort`` need for a run of ``procedure``.
+
+    The result has a leading space. It is "" unless ``procedure`` is written in Python by the user.
+    """
     return f" --procedure {procedure}" if is_python_procedure(procedure) else ""
 
 

@@ -1,7 +1,7 @@
 """An operator's session on a cluster, which reports every mutation to an observer before applying it.
 
-``apply``, rehearsals, scenarios and the search for lost writes all use it. :class:`MonitoredExecutor` creates its own
-observer, which checks every property in the catalog.
+``apply``, rehearsals, scenarios and the search for lost writes all use this module. :class:`MonitoredExecutor` creates
+its own observer, which checks every property in :data:`harness.invariants.CATALOGUE`.
 """
 
 from __future__ import annotations
@@ -36,9 +36,10 @@ def end_state(
     retired: tuple[str, ...] = (),
     before: ClusterView | None = None,
 ) -> EndState:
-    """Read the rows of the live members, and the files on the ``retired`` nodes that still exist.
+    """Return the state that the end-of-run checks need. This also works after an incomplete procedure.
 
-    This also works after an incomplete procedure. ``before`` is the initial state of the cluster.
+    It includes the test client's rows on each live member, and the files on each ``retired`` node that still exists.
+    ``expected`` holds the addresses that should be members, and ``before`` is the initial state of the cluster.
     """
     view = executor.view()
     rows = {
@@ -58,7 +59,11 @@ def check_files(executor: LabExecutor) -> dict[Database, str]:
 
 
 def last_copies(executor: LabExecutor, view: ClusterView) -> dict[Database, frozenset[str]]:
-    """Return the rows on the servers of each leaderless database. These servers may hold the only copies."""
+    """Return the names of the test client's rows that still exist in each database without a leader.
+
+    The result combines the rows of all responding servers. Without quorum, these rows cannot be replicated, so a
+    recovery must not destroy them (property P14).
+    """
     copies = {}
     for database in DATABASES:
         if view.leader(database) is None:
@@ -92,7 +97,7 @@ class AttemptResult:
 
 
 class Observer:
-    """An adapter that forwards the polled views, faults and Raft events of ``lab`` to the invariant ``monitor``."""
+    """An adapter that forwards the cluster views, faults and Raft events of ``lab`` to the invariant ``monitor``."""
 
     def __init__(self, lab: LabExecutor, monitor: Monitor) -> None:
         self.lab = lab
@@ -112,7 +117,7 @@ class Observer:
         )
 
     def look(self, view: ClusterView) -> None:
-        """Forward a polled view, after forwarding all events that preceded it."""
+        """Forward ``view`` to the monitor, after forwarding all faults and Raft events that preceded it."""
         self.catch_up()
         self.last = view
         self.monitor.observe(view, tells_raft=not self._has_ordered_events)
@@ -120,8 +125,8 @@ class Observer:
     def current_view(self) -> ClusterView:
         """Return the current state of the cluster.
 
-        On backends where a poll takes real time, return the most recent view instead. Another poll would delay the
-        operator's next change, which can be urgent, such as pausing a rollout.
+        On backends where querying the cluster takes real time, return the most recent view instead. Another query
+        would delay the operator's next change, which can be urgent, such as pausing a rollout.
         """
         return self.last if self.last is not None and not self._has_ordered_events else self.lab.view()
 
@@ -147,8 +152,9 @@ class Observer:
         return ObservedExecutor(executor, self, actor)
 
     def ended(self, how: str, reason: str, acts: int) -> None:
-        """Report that one execution of a plan ended after ``acts`` changes. ``how`` is done, refused, stopped or
-        died.
+        """Report to the monitor that one execution of a plan has ended.
+
+        ``how`` is done, refused, stopped or died. ``acts`` is the number of changes that were sent to the cluster.
         """
         self.catch_up()
         view, world = self.lab.view(), self.monitor.context
@@ -156,7 +162,7 @@ class Observer:
 
 
 class ObservedExecutor(ExecutorWrapper):
-    """An executor that reports the mutations of ``actor`` to ``observer``. ``acts`` counts them."""
+    """An executor that reports each change by ``actor`` to ``observer``. ``acts`` is the number of changes so far."""
 
     def __init__(self, executor: LabExecutor, observer: Observer, actor: str = OPERATOR) -> None:
         super().__init__(executor)
@@ -182,7 +188,9 @@ class ObservedExecutor(ExecutorWrapper):
         try:
             result = action.apply_to(self.inner)
             text = result.text if isinstance(result, Reply) and result.ok else ""
-        except StepFailed:  # A kick fails only before it is sent (lost lock). A lost response is Inconclusive.
+        # For a kick, StepFailed means that it was never sent, because the run lost its lock. A kick whose response was
+        # lost raises Inconclusive instead.
+        except StepFailed:
             text = "" if action.method_name == "kick" else None
             raise
         finally:  # The mutation may have been applied even if the run ends here or the operator dies.
@@ -215,9 +223,9 @@ class ObservedExecutor(ExecutorWrapper):
 class MonitoredExecutor(ObservedExecutor):
     """An executor that checks the invariants itself, by passing every change and every polled view to a monitor.
 
-    ``lowest_tolerance`` has the lowest fault tolerance of each database so far. ``tell`` is called with the current
-    fault tolerance at every poll. ``plan`` defines the intended change, ``recorder`` receives every view, and ``own``
-    lists additional properties.
+    ``lowest_tolerance`` has the lowest fault tolerance of each database so far. The callback ``tell`` receives the
+    current fault tolerance whenever the cluster is queried. ``plan`` defines the intended change, ``recorder``
+    receives every view, and ``own`` lists properties to check in addition to the built-in ones.
     """
 
     def __init__(
@@ -244,8 +252,8 @@ class MonitoredExecutor(ObservedExecutor):
         self._recorder = recorder
         self._margin = self.monitor.get_property(WorstMargin)
         self.before: ClusterView | None = None
-        # An unexpected node failure cannot be distinguished from a bug here, so quorum loss is reported but is not a
-        # violation.
+        # This session also runs on real clusters, where an unexpected node failure cannot be distinguished from a bug.
+        # Quorum loss is therefore logged, but never counts as a violation.
         self.monitor.context.exempt_quorum_loss(math.inf)
 
     @property

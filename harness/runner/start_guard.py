@@ -17,9 +17,9 @@ T = TypeVar("T")
 class StartGuard(ExecutorWrapper):
     """Keeps the leader of nb at an address in the NODE_IPS of starting pods (see :mod:`harness.cluster.nb_leader`).
 
-    The guard is not a step, so it also protects plans that were saved without it. It reuses the views that steps
-    request and sends no queries of its own. ``on_poll`` receives the view of each poll. If ``enabled`` is false, the
-    guard never transfers leadership.
+    The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
+    that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
+    never transfers leadership.
     """
 
     def __init__(self, inner: Executor, on_poll: Callable[[ClusterView], None], *, enabled: bool) -> None:
@@ -72,6 +72,7 @@ class StartGuard(ExecutorWrapper):
         return self.view()
 
     def _unused_view(self) -> ClusterView | None:
+        """Return the view that was requested since the previous call, or None if there is none."""
         view, self._latest = self._latest, None
         return view
 

@@ -24,13 +24,20 @@ from harness.runner.executor_wrapper import ExecutorWrapper
 
 PROBE_KEY = "ovnswap"
 INTERVAL, SLOW_INTERVAL = 2.0, 10.0
-"""Seconds between a response and the next write: the default, and the minimum with an old ovn-northd."""
+"""The seconds between a response and the probe's next write.
+
+``INTERVAL`` is the default. ``SLOW_INTERVAL`` is the minimum before OVN 24.03, where each write makes ovn-northd
+recompute all flows.
+"""
 
 RECOMPUTE_MULTIPLIER = 5
-"""The write interval for an old ovn-northd, as a multiple of its longest full recomputation."""
+"""The interval between the probe's writes before OVN 24.03, as a multiple of ovn-northd's longest recomputation.
+
+In those releases, each write makes ovn-northd recompute all flows. The multiplier limits the load that this adds.
+"""
 
 INCREMENTAL_NORTHD_RELEASE = (3, 3)
-"""The OVS release that ships with OVN 24.03."""
+"""The OVS release that ships with OVN 24.03, the first release whose ovn-northd ignores the probe's writes."""
 
 WRITE_TIMEOUT = 5
 """The timeout of a write, in seconds. The write is then retried through another member."""
@@ -62,7 +69,10 @@ def probe_failure(history: History) -> str:
 
 
 class WriteProbe(ExecutorWrapper):
-    """Adds a write probe to the real cluster ``inner``. ``may_write`` must raise if the run has lost its lock."""
+    """An executor wrapper that adds a write probe to the real cluster ``inner``.
+
+    The callback ``may_write`` must raise an error if the run has lost its lock.
+    """
 
     def __init__(self, inner: LabExecutor, run_id: str, run: PodCommandRunner, may_write: Callable[[], None]) -> None:
         super().__init__(inner)
@@ -94,7 +104,7 @@ class WriteProbe(ExecutorWrapper):
         release = re.match(r"v?(\d+)\.(\d+)", self.view().versions.ovs)
         interval = INTERVAL
         if release is None or (int(release[1]), int(release[2])) < INCREMENTAL_NORTHD_RELEASE:
-            # Query the longest loop time.
+            # Each write causes a full recomputation, so ask ovn-northd how long its longest one has taken.
             command = ("ovn-appctl", "-t", "ovn-northd", "stopwatch/show", "ovn-northd-loop")
             output = " ".join(self._run(pod, command, WRITE_TIMEOUT).text for pod in self._pods(Database.NB).values())
             interval = max(
