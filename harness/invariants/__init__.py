@@ -35,10 +35,10 @@ END_STATE: tuple[type[Invariant], ...] = (
     *(OneClusterId, SameMembers, Converged, QuorumMargin, NoLostWrite, AddressAgreement, FilesAfterRemoval),
     *(RolloutRestored, MembershipChangesFinish),
 )
-"""The properties that a completed procedure must satisfy and that need only the end state."""
+"""The properties that a completed procedure must satisfy, and that can be checked from the end state alone."""
 
 SAFETY: tuple[type[Invariant], ...] = (OneClusterId, NoLostWrite)
-"""The properties that every run must satisfy, even an incomplete one, and that need only the end state."""
+"""The properties that even an incomplete run must satisfy, and that can be checked from the end state alone."""
 
 
 def violations(end: EndState, properties: Iterable[type[Invariant]] = END_STATE) -> list[Violation]:

@@ -11,22 +11,25 @@ MUTATING_METHODS = (
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
 )
-"""The mutating executor methods that the properties support. A monitored session rejects all others."""
+"""The names of the executor methods that change the cluster and that the properties can check.
+
+A monitored session rejects any other change.
+"""
 
 
 OPERATOR = "operator"
-"""The actor that runs the procedure under test. Other operators and automation have different names."""
+"""The name of the actor that runs the procedure under test. Other operators and automation have different names."""
 
 AUTOMATION = "automation"
-"""The actor that represents another controller, which kicks members independently of the procedure."""
+"""The name of the actor that represents another controller, which kicks members independently of the procedure."""
 
 
 @dataclass(frozen=True, slots=True)
 class OperatorAction:
-    """A mutation that ``actor`` is about to apply.
+    """A change that ``actor`` is about to make to the cluster, such as a kick. Parameters call it an ``act``.
 
-    ``what`` is the executor method, and ``arguments`` are its arguments in order. ``view`` is the cluster's actual
-    state.
+    ``what`` is the name of the executor method, and ``arguments`` are its arguments in order. ``view`` is the
+    cluster's actual state before the change.
     """
 
     at: float
@@ -59,9 +62,9 @@ class OperatorAction:
 class Ending:
     """The end of one execution of a plan.
 
-    ``how`` is done, refused, stopped or died, and ``reason`` explains it. ``acts`` is the number of mutations, and
-    ``view`` is the cluster's current state. ``leaves`` and ``comes`` are the addresses that the procedure removes and
-    adds, or "" if there is none.
+    ``how`` is done, refused, stopped or died, and ``reason`` explains it. ``acts`` is the number of changes sent to
+    the cluster, and ``view`` is the cluster's current state. ``leaves`` is the address that the procedure removes, and
+    ``comes`` is the address that it adds. Each is "" if there is none.
     """
 
     at: float

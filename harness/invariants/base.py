@@ -30,10 +30,11 @@ class EndState:
     Attributes:
         expected: The addresses that should be members.
         retired: The nodes that should no longer be members.
-        rows: The rows that each member serves, or None if it did not respond.
+        rows: The names of the test client's rows on each member, by database and node. The value is None if the member
+          did not respond.
         files: The files on the retired nodes.
         before: The state of the cluster before the procedure.
-        tool: The output of ``ovsdb-tool check-cluster``, if the backend has real files.
+        tool: The errors that ``ovsdb-tool check-cluster`` reported, by database, if the backend has real files.
     """
 
     view: ClusterView
@@ -104,7 +105,10 @@ class Invariant:
         """Initialise the state that this property keeps during a run."""
 
     def report_violation(self, text: str, database: Database | None = None, once: str = "") -> None:
-        """Report a violation. Violations with the same key ``once`` (default: ``text``) are reported once per run."""
+        """Report a violation with the description ``text``, unless it was already reported in this run.
+
+        Duplicates are recognized by the key ``once``, or by ``text`` if ``once`` is empty.
+        """
         key = once or text
         if key not in self._reported_keys:
             self._reported_keys.add(key)
@@ -119,13 +123,16 @@ class Invariant:
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
-        """Handle a server process that starts. ``last`` is the server's previous state, if known."""
+        """Handle the start of a server process. ``last`` is the server's state before the restart, if known.
+
+        If ``joining`` is true, ``remotes`` lists the addresses that the server contacts to join the cluster.
+        """
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
-        """Handle a new cluster ID in the server's database. ``first`` is True if it is the database's first cluster."""
+        """Handle the bootstrap of a Raft cluster by ``server``. ``first`` is True for the database's first cluster."""
 
     def on_term(self, server: ServerHistory, term: int) -> None:
-        """Handle a term record. ``server`` still has the previous term."""
+        """Handle a record that sets the server's term to ``term``. ``server.term`` still has the previous value."""
 
     def on_vote(self, server: ServerHistory, term: int, vote: str) -> None:
         """Handle the server's vote for the server ID ``vote``."""
@@ -142,8 +149,9 @@ class Invariant:
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
-        """Handle a new configuration entry. ``before`` is the previous one, at
-        :attr:`ServerHistory.configuration_index`.
+        """Handle a new configuration entry, which lists ``servers``.
+
+        ``before`` is the previous configuration. :attr:`ServerHistory.configuration_index` still has its index.
         """
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
@@ -155,7 +163,10 @@ class Invariant:
     def on_settle(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
-        """Handle the first commit of a configuration on any server. ``before`` is the previously committed one."""
+        """Handle the commit of the configuration ``servers``.
+
+        This is called only for the first server that commits it. ``before`` is the previously committed configuration.
+        """
 
     def on_conflict(self, server: ServerHistory, index: int, term: int, known: int) -> None:
         """Handle a commit of ``index`` with ``term`` after another server committed it with the term ``known``.
@@ -164,18 +175,25 @@ class Invariant:
         """
 
     def on_replace(self, server: ServerHistory, base: int, commit: int, end: int) -> None:
-        """Handle a snapshot that replaces the file. The arguments describe the old file, and ``end`` is exclusive."""
+        """Handle the replacement of the server's file by one that starts with a new snapshot.
+
+        ``base``, ``commit`` and ``end`` are the old file's snapshot index, commit index and exclusive log end.
+        """
 
     def on_strange(self, server: ServerHistory, text: str) -> None:
         """Handle a record that a correct Raft server never writes."""
 
     def on_stop(self, server: ServerHistory, lost_votes: tuple[tuple[int, str], ...]) -> None:
-        """Handle a process exit. ``lost_votes`` were lost in a power failure before any peer learned of them."""
+        """Handle the exit of a server process.
+
+        ``lost_votes`` lists the (term, server ID) votes that a power failure discarded before any peer learned of
+        them.
+        """
 
     # -- while a procedure runs -----------------------------------------------------------------------------------
 
     def on_look(self, view: ClusterView) -> None:
-        """Handle a polled view, to check the state of the cluster or the procedure."""
+        """Handle a new view of the cluster. This is called each time that the run queries the cluster."""
 
     def on_status(self, view: ClusterView) -> None:
         """Check Raft properties against the server statuses in a polled view.
@@ -184,10 +202,10 @@ class Invariant:
         """
 
     def on_act(self, act: OperatorAction) -> None:
-        """Handle a mutation that is about to be applied."""
+        """Handle a change, such as a kick, that an operator or automation is about to make to the cluster."""
 
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
-        """Handle the response to a mutation. ``answer`` is None if the outcome is unknown."""
+        """Handle the response to the change ``act``. ``answer`` is its text, or None if the outcome is unknown."""
 
     def on_ending(self, ending: Ending) -> None:
         """Handle the end of one execution of the plan."""

@@ -66,8 +66,9 @@ class ClusterHistory:
 class ServerHistory:
     """The state of one server, as recorded in its file.
 
-    ``leads`` is the last term that it led, or 0. ``configs`` lists (index, servers) pairs, starting with the snapshot's
-    configuration. ``terms`` has the terms of the entries after ``base``.
+    ``raft`` is the server's cluster. ``base`` and ``base_term`` are the index and term of the last entry in its
+    snapshot, and ``terms`` has the terms of the later entries. ``configs`` lists its configurations as (index,
+    servers) pairs, starting with that of the snapshot. ``leads`` is the last term in which it was the leader, or 0.
     """
 
     source: EventSource
@@ -100,6 +101,7 @@ class ServerHistory:
 
     @property
     def end(self) -> int:
+        """The index after the last entry of the log."""
         return self.base + 1 + len(self.terms)
 
     def term_at(self, index: int) -> int | None:
@@ -155,10 +157,11 @@ class RaftHistory:
             self._handlers[type(fact)](server, fact)
 
     def members(self, database: Database, asked: tuple[str, ...]) -> Servers:
-        """Return the last committed configuration of the Raft cluster whose servers are at the addresses ``asked``.
+        """Return the last committed configuration of the Raft cluster that has servers at the addresses in ``asked``.
 
-        Use the cluster of the servers that run there, or else of the last server that did. If there has been none, use
-        the cluster with the highest commit index. The result is empty if the configuration is unknown.
+        A database can have had several clusters. Prefer the cluster of the servers that now run at these addresses,
+        then that of the last server that ran there. If no server has ever run there, use the cluster with the highest
+        commit index. The result is empty if the configuration is unknown.
         """
         candidates = [server for (db, _), server in self.replicas.items() if db is database and server.address in asked]
         joined = [server for server in candidates if not server.joining]
@@ -308,7 +311,11 @@ class RaftHistory:
         server.left = True
 
     def _record_stop(self, server: ServerHistory, fact: ProcessExited) -> None:
-        """Mark the server as stopped and discard its lost entries. Votes that peers may know of are not discarded."""
+        """Mark the server as stopped, and discard the records that a power failure has lost.
+
+        A lost vote is passed to the properties only if the server had not considered it durable. Peers may already
+        know of any other vote.
+        """
         server.running = False
         lost_votes = []
         for lost in fact.lost:

@@ -21,7 +21,8 @@ A client retries every 0.5 s, northd retries within 8 s, and an election takes a
 class Converged(Invariant):
     """Checks that the cluster recovers after the last fault ends (:attr:`RunContext.disturbed`).
 
-    Writes are only checked if the client ran for at least :data:`WRITE_RECOVERY_SECONDS` after that.
+    Client writes are only checked if the client kept running for at least :data:`WRITE_RECOVERY_SECONDS` after the
+    last fault.
     """
 
     id = "L1"

@@ -58,7 +58,10 @@ class Monitor:
             apply_event(event)
 
     def observe(self, view: ClusterView, *, tells_raft: bool = True) -> None:
-        """Process a polled view. If ``tells_raft`` is set, also check the Raft properties against its statuses."""
+        """Pass a view of the cluster to the properties.
+
+        If ``tells_raft`` is set, also check the Raft properties against the server statuses in the view.
+        """
         self.context.at = view.at
         for hook in self._view_hooks:
             hook(view)
@@ -67,13 +70,13 @@ class Monitor:
                 hook(view)
 
     def act(self, act: OperatorAction) -> None:
-        """Process a mutation before it is applied."""
+        """Pass a change to the properties before it is applied to the cluster."""
         self.context.at = act.at
         for hook in self._action_hooks:
             hook(act)
 
     def record_response(self, act: OperatorAction, answer: str | None) -> None:
-        """Process the response to a mutation. ``answer`` is None if the outcome is unknown."""
+        """Pass the response to the change ``act`` to the properties. ``answer`` is None if the outcome is unknown."""
         for hook in self._response_hooks:
             hook(act, answer)
 

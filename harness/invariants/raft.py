@@ -80,7 +80,7 @@ class OneVote(Invariant):
 class LogMatching(Invariant):
     """Compares each entry's data and preceding term with the first entry seen at the same index and term.
 
-    By induction, the logs then match.
+    If this holds for every entry, it follows by induction that the logs match up to that entry.
     """
 
     id = "S3"
@@ -103,7 +103,8 @@ class LogMatching(Invariant):
 class LeaderAppendOnly(Invariant):
     """Checks that a leader never truncates its own log.
 
-    A truncation is only caused by another leader's entries, and a term has only one leader.
+    Only entries from another leader can cause a truncation. A term has only one leader, so a server must move to a
+    later term before it truncates its log.
     """
 
     id = "S4"
@@ -141,7 +142,8 @@ class LeaderCompleteness(Invariant):
         if server.leads != server.term or raft.led <= server.term or index <= raft.last:
             return
         term = server.term_at(index)
-        for other in self.context.chronicle.replicas.values():  # An old leader commits after a newer one was elected.
+        # A leader of an old term has committed an entry. Every leader of a later term must have that entry too.
+        for other in self.context.chronicle.replicas.values():
             if (
                 other.raft is raft
                 and other.leads > server.term
@@ -184,7 +186,7 @@ class StateMachineSafety(Invariant):
 class QuorumLog(Invariant):
     """Checks that a leader only commits entries that a majority of its active configuration has stored.
 
-    Copies that a faulty disk has lost still count.
+    A server whose disk has lost data through a fault is assumed to have stored the entry.
     """
 
     id = "S7"
@@ -214,7 +216,8 @@ class QuorumLog(Invariant):
 class UpToDateVote(Invariant):
     """Checks that a server only votes for a candidate that has every entry which the voter knows to be committed.
 
-    This applies if the candidate's configuration includes the voter, and requires chronologically ordered events.
+    The check applies only if the candidate's configuration includes the voter, and only on backends that report the
+    events of all servers in chronological order.
     """
 
     id = "S8"
@@ -240,8 +243,9 @@ class UpToDateVote(Invariant):
 class MonotonicTermAndCommit(Invariant):
     """Checks that a server's term and commit index never decrease.
 
-    A power failure may lose a commit index, because raft.c does not wait for its sync. It must not lose a term that
-    peers could know. Servers whose disk was restored, was wiped or ignored syncs are exempt.
+    A power failure may lose a commit index, because raft.c does not wait until that record is synced to disk. It must
+    not lose a term that the server may have sent to its peers. A server is exempt if its disk was restored from a
+    copy, was wiped or ignored syncs.
     """
 
     id = "S9"
@@ -292,7 +296,8 @@ class OnePendingConfiguration(Invariant):
     """Checks that at most one configuration is uncommitted.
 
     A leader writes the next configuration just before the record that commits the previous one
-    (raft_update_commit_index in raft.c). That commit must therefore be the next record in its file.
+    (raft_update_commit_index in raft.c). Two uncommitted configurations are therefore allowed if the very next record
+    in the leader's file commits the first.
     """
 
     id = "S10"
@@ -364,8 +369,12 @@ class QuorumOverlap(Invariant):
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
         if server.leads != server.term or server.raft.settled_at >= index:
-            return  # The server is not the current leader, or its file is being read after those of its peers.
-        if server.configuration_index > server.commit:  # Defer the check until the previous one is committed (see S10).
+            # Either the server is not the current leader, or this entry is already committed. The latter happens if
+            # the peers' files were read first. The last committed configuration is then not the one that preceded this
+            # entry, so comparing the two would be meaningless.
+            return
+        # The previous configuration is not committed yet (see S10), so run the check when it is.
+        if server.configuration_index > server.commit:
             self._deferred[server.database, server.sid] = servers
         else:
             self._check_overlap(server, servers)
@@ -412,8 +421,8 @@ class ChangeSize(Invariant):
 class FreshIds(Invariant):
     """Detects the reuse of a removed server ID.
 
-    A server that lost its file may reuse its ID from a saved header while that ID is still configured. Statuses show
-    only four digits of an ID, so the address is also compared.
+    A server that lost its file may restart with its old ID, which Kube-OVN saves in a separate file. This is allowed
+    while that ID is still configured. Statuses show only four digits of an ID, so the address is also compared.
     """
 
     id = "S14"
@@ -549,8 +558,10 @@ class NoLostWrite(Invariant):
     """Checks that acknowledged writes are durable.
 
     An unacknowledged write may be applied any number of times, including zero (OVSDB is at-least-once). The leader and
-    every caught-up server must serve all acknowledged rows. L1 covers followers that are behind. Rows written to an
-    abandoned cluster are not merged, but must exist in a file that was set aside.
+    every caught-up server must serve all acknowledged rows. L1 covers followers that are behind.
+
+    If a database was split into two Raft clusters, a recovery keeps one and does not merge the rows of the other.
+    Those rows must still exist in a renamed file.
     """
 
     id = "S17"
@@ -558,7 +569,10 @@ class NoLostWrite(Invariant):
     source = "ovsdb(7) on durability"
 
     def on_act(self, act: OperatorAction) -> None:
-        """Exempt the writes that a restore discards on purpose. northd also deletes from sb the rows that nb loses."""
+        """Exempt the writes that restoring a backup discards on purpose.
+
+        A restore of nb also exempts sb, because ovn-northd deletes the sb rows whose nb rows are gone.
+        """
         if act.what == "restore":
             databases = DATABASES if act.database is Database.NB else (Database.SB,)
             self.context.restored.update(dict.fromkeys(databases, act.at + RESTORE_SECONDS))
@@ -609,7 +623,7 @@ class MonotonicReads(Invariant):
         regressions = end.history.regressions if end.history is not None else ()
         for database in DATABASES:
             restored = self.context.restored.get(database, 0.0)  # A restore discards earlier rows on purpose.
-            # Rows of an abandoned cluster are not merged.
+            # If a recovery has discarded a second Raft cluster, the rows of that cluster are expected to disappear.
             abandoned = frozenset[str]().union(*self.context.abandoned_rows(end.view, database).values())
             relevant = [
                 regression

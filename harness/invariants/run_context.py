@@ -41,17 +41,17 @@ class RunContext:
     comes: str = ""
     """The address that the procedure adds, if any."""
     gated: bool = False
-    """Whether the procedure promises to wait for an entry of the leader's own term (S11)."""
+    """Whether the procedure promises to kick only after the leader has committed an entry of its own term (S11)."""
     waived: bool = False
     """Whether the operator accepts that a small cluster loses quorum while a member restarts."""
     own_term: bool = False
     """Unused. It is kept because code written for earlier releases sets it."""
     forgiven: frozenset[str] = frozenset()
-    """The hosts that faults have affected."""
+    """The hosts that faults have affected. A quorum loss that their failure explains is not a violation (P2)."""
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)
-    """The time at which each node's old files were last restored."""
+    """The time of the last STALE_DISK fault on each node, which restores an old copy of the node's files."""
     taken_out: set[str] = field(default_factory=set)
     """The addresses that a second operator has removed with a complete procedure."""
     disturbed: float = -1.0
@@ -67,11 +67,18 @@ class RunContext:
     rivals: frozenset[str] = frozenset()
     """The IDs of the servers that were additional leaders in the leader's term at the start."""
     set_aside: Callable[[Database, frozenset[str]], Mapping[str, frozenset[str]]] | None = None
-    """Returns the given clusters' rows in each renamed file. It is None if the backend cannot read files."""
+    """A function that returns the test client's rows in each renamed file of a database, by the file's location.
+
+    Its second argument holds the IDs of the Raft clusters to include. The field is None if the backend cannot read
+    files.
+    """
     last_copies: dict[Database, frozenset[str]] = field(default_factory=dict)
-    """The rows that the servers of each database without quorum held at the start."""
+    """The test client's rows that still existed at the start, for each database that had no leader then (P14)."""
     copies: Callable[[Database], Iterable[frozenset[str]]] | None = None
-    """Returns the rows in each file of a database, on any disk. It is None if the backend cannot read files."""
+    """A function that returns the test client's rows in each file of a database, on any disk.
+
+    The field is None if the backend cannot read files.
+    """
     ordered: bool = False
     """Whether the Raft events of all files arrive in chronological order."""
     at: float = 0.0
@@ -79,10 +86,11 @@ class RunContext:
     excused_until: float = -1.0
     """The time until which a quorum loss is attributed to a fault."""
     broken_raft: set[Database] = field(default_factory=set)
-    """Databases in which a raft property is known to be violated."""
+    """The databases in which a Raft safety property (an ID that starts with S) has been violated."""
     hear: Callable[[float, str], None] = lambda _at, _words: None
     """A callback that receives the time and the message of each entry for the event log."""
     chronicle: RaftHistory = field(default_factory=RaftHistory)
+    """The state of the Raft clusters, reconstructed from the records that their servers have written."""
 
     @property
     def has_recent_fault(self) -> bool:
@@ -90,7 +98,10 @@ class RunContext:
         return self.disturbed >= 0 and self.at - self.disturbed < FAULT_GRACE_SECONDS
 
     def abandoned_rows(self, view: ClusterView, database: Database) -> Mapping[str, frozenset[str]]:
-        """Return the rows of the clusters that existed at the start and have since been abandoned, by file."""
+        """Return the test client's rows in the Raft clusters that the run has discarded, by the file that stores them.
+
+        This applies if ``database`` was split into several clusters at the start, and a recovery has kept only one.
+        """
         clusters = self.divided - {view.cluster_id(database) or ""}
         return self.set_aside(database, clusters) if clusters and self.set_aside is not None else {}
 

@@ -28,8 +28,9 @@ CHECK_CLUSTER_ERRORS = (
 )
 """Maps the errors of ``ovsdb-tool check-cluster`` (do_check_cluster in ovsdb/ovsdb-tool.c) to property IDs.
 
-M1 is used for errors about a file instead of Raft. Some other messages are informational and come with exit code 0: a
-regular log truncation, a server that has left, and a server that has not joined.
+Errors about the structure of a file, as opposed to a Raft property, map to M1. The tool also prints informational
+messages and exits with code 0. These are not listed: a regular log truncation, a server that has left, and a server
+that has not joined.
 """
 
 
