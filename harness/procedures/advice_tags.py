@@ -11,7 +11,10 @@ from enum import Enum, auto
 from harness.util.tagged_text import tag
 
 COMPARES_FILES = "compares the database files first"
-"""The phrase that directly follows a suggested ``ovnswap apply`` command that compares a node's database files."""
+"""The phrase that follows a suggested ``ovnswap apply`` command which inspects a node's database files first.
+
+:mod:`harness.procedures.remedies` searches for this phrase to find and replace that command.
+"""
 
 
 class Advice(Enum):
@@ -20,7 +23,7 @@ class Advice(Enum):
     WAIT = auto()
     """Wait, then check the status again."""
     START_NODES_OR_ELSE = auto()
-    """Start the nodes that are down, or use the alternative if they are permanently lost."""
+    """Start the nodes that are down. The advice also offers a plan for the case that they are permanently lost."""
     ONLY_START_NODES = auto()
     """Start the nodes that are down. There is no alternative."""
     ONLY_WITH_ACCESS = auto()
@@ -35,7 +38,7 @@ class Advice(Enum):
 class NeedsAccess:
     """A tag for advice that recommends ``ovnswap apply``, because reading the database files needs cluster access.
 
-    ``recommendation`` is that part of the advice, without the alternatives.
+    ``recommendation`` is the text of the advice without any alternatives that follow it.
     """
 
     recommendation: str

@@ -143,7 +143,10 @@ def _find_new_node(view: ClusterView, name: str) -> Node:
 
 
 def _build_online_steps(view: ClusterView, node: Node, before: tuple[str, ...], replicas: int) -> tuple[Step, ...]:
-    """Return the steps of "ovn-central Online", which append ``node`` to ``before`` and scale up to ``replicas``."""
+    """Return the steps of the documentation section "ovn-central Online".
+
+    They append ``node`` to the address list ``before``, and scale ovn-central up to ``replicas``.
+    """
     plan_steps: list[Step] = [steps.CheckDirectory(node.name, view.directory)]
     plan_steps += [steps.CheckStatus(database) for database in DATABASES]
     plan_steps += [steps.Label(node.name, *view.label), steps.Scale(CENTRAL, replicas)]

@@ -1,8 +1,8 @@
 """ovnswap's own procedures. They are called guarded because they keep quorum by checking before and after each change.
 
 These functions are the entry points for library users. Each one builds a plan and, unless ``PlanOptions.advised`` is
-false, adds a remedy to every check that blocks it. See :mod:`harness.procedures.membership` for how the steps are
-chosen.
+false, adds a suggested fix to every check that blocks the plan. See :mod:`harness.procedures.membership` for how the
+steps are chosen.
 """
 
 from __future__ import annotations

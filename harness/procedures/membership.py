@@ -1,8 +1,8 @@
 """Build the plans of ovnswap's own (guarded) procedure, which remove, add or replace a member.
 
-A search (:mod:`harness.procedures.planning.order_search`) chooses the order of the steps from the current state.
-These plans do not include remedies, because the search for remedies builds plans itself.
-:mod:`harness.procedures.guarded` adds them for library users.
+If a check blocks one of these plans, it may have no suggested fix yet. :mod:`harness.procedures.remedies` finds fixes
+by building candidate plans with this module, so calling it from here would be circular. For library users,
+:mod:`harness.procedures.guarded` combines the two.
 """
 
 from __future__ import annotations
@@ -55,11 +55,12 @@ class PlanOptions:
     Attributes:
         accept_stall: Whether members of a two-member cluster may be restarted, which loses quorum temporarily.
         files: File names in the new node's database directory, or None if it was not inspected.
-        at_once: Number of nodes whose DaemonSet pods restart concurrently. 0 means one node in :data:`BATCH_DIVISOR`.
-        looked: Database files on the inspected nodes outside the Raft cluster, by node.
+        at_once: Number of nodes whose DaemonSet pods restart concurrently. 0 means one for every :data:`BATCH_DIVISOR`
+          nodes.
+        looked: The database directories that were inspected, by node name.
         forgotten: Whether the old node is also removed from Kubernetes afterwards.
         mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
-        advised: Whether to add a remedy to each refusal. This is intended for library users.
+        advised: Whether to add a suggested fix to each check that blocks the plan. This is intended for library users.
     """
 
     accept_stall: bool = False
@@ -72,7 +73,7 @@ class PlanOptions:
 
 
 def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
-    """Return the plan of :func:`harness.procedures.guarded.remove`, without remedies."""
+    """Return the plan of :func:`harness.procedures.guarded.remove`, without searching for fixes if it is blocked."""
     node = lookup.find_old_node(view, name)
     if not _is_referenced(view, node):
         raise NothingToDo(_describe_non_member(view, node), todo="run ovnswap status to list the members")
@@ -80,7 +81,7 @@ def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 
 
 def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
-    """Return the plan of :func:`harness.procedures.guarded.add`, without remedies."""
+    """Return the plan of :func:`harness.procedures.guarded.add`, without searching for fixes if it is blocked."""
     node = lookup.find_node(view, name)
     if _is_fully_added(view, node):
         raise NothingToDo(f"node {name} ({node.address}) is already an ovn-central member", todo="ovnswap status")
@@ -88,7 +89,7 @@ def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 
 
 def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions) -> Plan:
-    """Return the plan of :func:`harness.procedures.guarded.replace`, without remedies."""
+    """Return the plan of :func:`harness.procedures.guarded.replace`, without searching for fixes if it is blocked."""
     old_node, new_node = lookup.find_old_node(view, old), lookup.find_node(view, new)
     if old_node.name == new_node.name:
         why = "a damaged database on a healthy node can be repaired in place; ovnswap status shows how"
@@ -106,7 +107,8 @@ def _build_validated_plan(view: ClusterView, old: Node | None, new: Node | None,
     reconciled = _find_inconsistent_hosts(view, old, options.looked) if options.mend else frozenset()
     plan = _add_external_notes(view, _build_change_plan(view, old, new, options, reconciled))
     plan = validate_plan(view, plan, options.looked, deletes_node=options.forgotten, reconciled_hosts=reconciled)
-    if {check.id for check in plan.refusals} > {NO_ORDER}:  # The other refusals explain why no order exists.
+    # Drop the NO-ORDER refusal if there are others, because they explain why no order of steps exists.
+    if {check.id for check in plan.refusals} > {NO_ORDER}:
         plan = replace(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))
     return plan
 
@@ -126,7 +128,8 @@ def _find_inconsistent_hosts(view: ClusterView, old: Node | None, inspected: Fil
     nb, sb = (frozenset(health.member_hosts(view, database)) for database in DATABASES)
     listed, labelled = frozenset(lookup.read_node_ips(view)), frozenset(node.address for node in view.labelled())
     running = {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
-    # Do not start a pod on the first host if its disk is empty. It would bootstrap a new cluster if it found no leader.
+    # If the first host in NODE_IPS has an empty disk, treat it as having a pod, so that the plan starts none there.
+    # That pod would bootstrap a new cluster if it found no leader.
     for first in lookup.read_node_ips(view)[:1]:
         files = (inspected or {}).get(view.name_at(first))
         running |= {first} if files is not None and not files.databases else set()
@@ -159,9 +162,9 @@ def _add_external_notes(view: ClusterView, plan: Plan) -> Plan:
 def _reject_existing_member(view: ClusterView, old: Node, new: Node) -> None:
     """Raise :class:`BadInput` if both nodes are full members and removing ``old`` would reduce fault tolerance.
 
-    The new node is also a member after an interrupted replacement, which must not be rejected. In that case the cluster
-    has one extra member, or the rollout is paused, or ``old`` is missing from NODE_IPS, the labeled nodes or the Raft
-    configuration.
+    The new node is also a member after an interrupted replacement, which must not be rejected. That state is
+    recognized by an extra member, a paused rollout, or ``old`` being absent from NODE_IPS, the labeled nodes or the
+    Raft configuration.
     """
     members = [health.member_hosts(view, database) for database in DATABASES]
     host_lists = [*members, lookup.read_node_ips(view), [node.address for node in view.labelled()]]
@@ -291,7 +294,8 @@ def _run_checks(
         step.addresses for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL
     ]
     after = node_ips_values[-1] if node_ips_values else lookup.read_node_ips(view)
-    # Blocked members are not live yet. The plan waits for them, so its forecast (Q-PLAN) checks the quorum instead.
+    # Members whose pod waits for a transfer of the nb leadership are not live yet, so this check would fail. The plan
+    # waits for them first, and its quorum forecast (Q-PLAN) covers the removal instead.
     if old is not None and not (alive and new is not None) and not _find_blocked_members(view, old):
         yield from plan_checks.check_quorum(view, (old.address,))
     yield from plan_checks.check_incomplete_changes(view, [node.address for node in targets])
@@ -332,9 +336,10 @@ def _run_checks(
 
 
 def _build_restore_commands(view: ClusterView, node: Node) -> tuple[str, ...]:
-    """Return the commands that restore a member's pod on a Ready node, if the Kubernetes configuration excludes it.
+    """Return the commands that bring back a member's pod, if the label, NODE_IPS or the replica count prevents it.
 
-    Return no commands for a node that was kicked, because its servers could not rejoin.
+    Return no commands if the node is not Ready. Also return none for a node that was kicked, because its servers could
+    not rejoin.
     """
     is_restorable = node.ready and not _is_alive(view, node) and lookup.is_member(view, node)
     return node_lists.reconcile_commands(view, (node.address,)) if is_restorable else ()
@@ -349,8 +354,8 @@ def _describe_non_member(view: ClusterView, node: Node) -> str:
 def _is_referenced(view: ClusterView, node: Node) -> bool:
     """Return whether ovn-central or a client still refers to ``node``, so that an interrupted run can be completed.
 
-    Also return True during an incomplete change to an unknown node, or if no server of a database responds. The plan's
-    checks report the latter.
+    Also return True if there is an incomplete change that cannot be attributed to a node, because it may concern this
+    one. Return True as well if no server of a database responds, so that the plan's checks can report that.
     """
     listed = any(node.address in split_list(value) for workload in view.workloads for value in workload.env.values())
     old_pods = any(

@@ -1,7 +1,7 @@
 """Mutation operators that inject one bug into a plan, as a careless change to a procedure might.
 
-A mutation identifies its step by class and parameters instead of by number. It therefore injects the same bug when the
-plan is regenerated during a run.
+A mutation identifies its step by class and parameters instead of by number. It therefore still applies to the same
+step if the plan is built again during a run, when the step numbers may differ.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from harness.procedures.steps import Step
 
 
 class _SkippingWrapper:
-    """A step wrapper that skips the precondition (``unchecked``) or the wait for completion (``unawaited``).
+    """A wrapper that makes a step skip its precondition or its wait for completion.
 
-    The precondition is also skipped if the step checks it again immediately before acting.
+    It implements the mutations ``unchecked`` and ``unawaited``. A skipped precondition is also skipped if the step
+    checks it again immediately before acting.
     """
 
     def __init__(self, step: Step, *, checks: bool, waits: bool) -> None:

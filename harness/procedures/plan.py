@@ -60,8 +60,8 @@ class Target:
     def describe_mismatch(self, view: ClusterView) -> str:
         """Describe how the node in ``view`` differs from this target, or return "" if it matches.
 
-        A member whose Node object was deleted is named by its address. It may be absent, because the view no longer
-        contains it after its removal.
+        A member whose Node object was deleted has its address as its name. Such a target also matches if the view has
+        no node for it.
         """
         node = view.node(self.node)
         if node is not None:
@@ -92,7 +92,7 @@ class Plan:
     bound: ClusterFingerprint | None = None
     """The real cluster that the plan was created for, if any."""
     exported_steps: tuple[Step, ...] | None = ()
-    """For a plan read from a runbook, all steps at the time of export. None if the runbook does not record them."""
+    """For a plan read from a runbook, the steps that it had when it was exported, or None if they are not recorded."""
     lab: Versions | None = None
     """The component versions of the lab that the plan was created for, if it was not created for a real cluster."""
 
@@ -144,8 +144,8 @@ class Plan:
     def find_safe_points(self, view: ClusterView) -> tuple[bool, ...]:
         """Return whether it is safe to stop before the first step and after each step, starting from ``view``.
 
-        Stopping after a step is safe if no change is partially applied, and the fault tolerance is at least that at the
-        start or at the end of the plan.
+        Stopping after a step is safe if no change is partially applied and the fault tolerance is not temporarily
+        reduced. The tolerance must be at least the lower of its values at the start and at the end of the plan.
         """
         rows, current = self.forecast(view), Forecast.from_view(view)
         minimum = {
@@ -162,9 +162,9 @@ class Plan:
     def is_safe_to_leave(self, view: ClusterView) -> bool:
         """Return whether a cluster with an incomplete change can safely stay in its current state.
 
-        Both databases must have the same members, and every write client must list them. The fault tolerance must be at
-        least that at the end of the plan. For a live departing member and any other live member, some pod's NODE_IPS
-        must list both, so that ovn-northd can reach both leaders.
+        Both databases must have the same members, and every write client (see :func:`find_write_clients`) must list
+        them. The fault tolerance must be at least as high as at the end of the plan. It must also be impossible for nb
+        and sb to get leaders that no single ovn-northd can reach.
         """
         members = [frozenset(health.member_hosts(view, database)) for database in DATABASES]
         rows, current = self.forecast(view), Forecast.from_view(view)
@@ -252,10 +252,11 @@ def compute_safe_points(
     A read-only step is safe only if the preceding step is safe. No step is safe in these situations:
 
     * ovn-central is stopped.
-    * A write client does not list one of the voters. ``unknown`` contains the voters that are unlisted at the start.
-    * The new node votes and the old node is not yet removed. ``can_split_leaders`` means that this is true at the
-    start. If each
-      node led one database, no ovn-northd could reach both leaders. Only an active run prevents that.
+    * A write client does not list one of the voters in OVN_DB_IPS. ``unknown`` contains the voters that are not listed
+      at the start.
+    * The new node is a voter and the old node is not yet removed. If each of them led one database, no ovn-northd
+      could reach both leaders, and only an active run prevents that. ``can_split_leaders`` means that the cluster is
+      already in this state at the start.
     """
     client_addresses = {step.workload: frozenset[str]() for step in steps if _updates_write_client(step)}
     voters = {*unknown}
@@ -284,8 +285,9 @@ def _updates_write_client(step: Step) -> TypeGuard[SetEnv]:
 
 
 def load(text: str, source: str = "the input") -> Plan:
-    """Parse a plan saved as JSON. Raise :class:`BadInput`, naming ``source``, if it is invalid or its steps were
-    edited.
+    """Parse a plan that was saved as JSON.
+
+    Raise :class:`BadInput` if it is invalid or its steps were edited. ``source`` names the input in that error.
     """
     if not text.lstrip().startswith("{"):
         todo = "create a plan with `ovnswap plan ... -f plan.json`; to test a runbook, use `ovnswap rehearse`"

@@ -147,7 +147,7 @@ class PythonProcedure:
 
     @contextmanager
     def report_validation_errors(self) -> Iterator[None]:
-        """Report an exception that is raised while the function's plan is inspected as an invalid plan."""
+        """Convert any exception in the ``with`` block to a :class:`ProcedureError` that reports an invalid plan."""
         try:
             yield
         except Exception as error:
@@ -183,9 +183,9 @@ def _prepend_import_path(directory: str) -> Iterator[None]:
 
 
 def _normalize(plan: Plan, view: ClusterView) -> Plan:
-    """Return the plan as it would be read back from a file, so that a saved copy behaves the same way.
+    """Return the plan after serializing and loading it, so that it behaves the same way as a saved copy.
 
-    Raise :class:`BadInput` for a step that is not built in, because loading it would require the user's code.
+    Raise :class:`BadInput` for a step class that is not built in, because loading it would require the user's code.
     """
     plan = replace(plan, steps=tuple(plan.steps))
     for number, step in enumerate(plan.steps, 1):

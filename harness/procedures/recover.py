@@ -1,7 +1,8 @@
 """Recover databases that have permanently lost quorum: find the best remaining copy, protect it, and rebuild from it.
 
-The total failure procedure in Kube-OVN's "OVN DB backup and recovery" does the same without checks. It overlooks the
-saved Raft headers, and the label that lets other servers start before the recovered one. Both leave the other servers
+The total failure procedure in Kube-OVN's "OVN DB backup and recovery" does the same without checks, and has two
+defects. It leaves the saved Raft headers (``.hdr`` files) in place, which restore the old cluster ID. It also leaves
+the other nodes labeled, so their servers can start before the recovered one. Either defect leaves the other servers
 stuck in ``joining``.
 """
 
@@ -99,8 +100,9 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
 
     Args:
         gone: The nodes or addresses that the operator declares permanently lost.
-        copy: The node whose copy to use, or "" for the best copy. ``NODE/FILE`` selects a file that was set aside, or
-            the regular file of one database. The copies of the other database then stay unchanged.
+        copy: The node whose copy to use, or "" for the best copy. ``NODE/FILE`` selects one file, either a renamed one
+          or the regular file of one database. Only that file's database is then rebuilt.
+        look: A function that returns the database files of a node.
 
     Raise :class:`NothingToDo` if both databases have a leader and all their members. Raise :class:`BadInput` if no copy
     exists or a name is invalid.
@@ -123,7 +125,8 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
         for database in DATABASES
         if not selected_database and (newer := copies_ahead(view, database, copies))
     }
-    # A mistyped node name must not discard a copy.
+    # Some copies may have rows that the running cluster lacks, so the operator must choose one. Require that --copy
+    # names a node that has a copy, because a mistyped name must not discard data.
     if further and not (copy and any(candidate.node == copy for candidate in copies)):
         raise _ask_for_authoritative_copy(view, further)
     further = _add_unread_copies(view, further, files, gone, copy)
@@ -168,7 +171,8 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     if unreadable:
         return unreadable
     if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
-        # A best copy is not at its server's address, so no server of that node can restart.
+        # The best copy is on a node whose address differs from that of its Raft server. Neither server on that node
+        # can restart from its file, so rebuild both databases.
         assessed = lost = [replace(loss, is_lost=True) for loss in assessed]
     if _is_stopped(view):  # All servers are stopped, so also restart a database that is not lost.
         lost = assessed
@@ -208,7 +212,10 @@ def _plan_without_copy(
     files: Files,
     arguments: str,
 ) -> Plan:
-    """Return a plan for an empty sb if only sb lacks a copy and all nodes were searched. Otherwise raise BadInput."""
+    """Return a plan that creates an empty sb, if only sb has no copy and the files of all nodes were inspected.
+
+    Otherwise, raise :class:`BadInput` with advice on how to find a copy.
+    """
     missing = [database for database, loss in losses.items() if loss is None]
     if missing == [Database.SB] and "/" not in copy:
         unsearched = recover_damaged.find_unsearched_nodes(view, files, lost_nodes)
@@ -222,9 +229,10 @@ def _plan_without_copy(
 def _plan_empty_sb(
     view: ClusterView, nb: DatabaseLoss | None, copy: str, lost_nodes: tuple[str, ...], files: Files, arguments: str
 ) -> Plan:
-    """Return a plan that creates an empty sb. ``nb`` is None if nb has a leader.
+    """Return a plan that creates an empty sb. ``nb`` describes the copies of nb, and is None if nb has a leader.
 
-    The nb files stay unchanged, unless a member has lost its file. nb is then rebuilt from its best copy as well.
+    The nb files stay unchanged, unless a member has lost its nb file. In that case, nb is also rebuilt from its best
+    copy.
     """
     if nb is not None and (nb.is_lost or nb.missing):
         lost = [replace(nb, is_lost=True)]
@@ -259,7 +267,7 @@ def _finish_empty_sb(view: ClusterView, copies: Iterable[DatabaseCopy]) -> Plan 
 
 
 def _plan_sb_joins(view: ClusterView, members: list[Node], bootstrap: list[Step], order: str) -> Plan:
-    """Return a plan that runs ``bootstrap``, lets the other ``members`` join the new sb and updates the clients."""
+    """Return a plan that runs the steps ``bootstrap``, lets the other ``members`` join sb and updates the clients."""
     after = tuple(node.address for node in members)
     down = tuple(sorted(set(health.member_hosts(view, Database.NB)).difference(after)))
     *clients, end = build_client_updates(view, after)
@@ -292,7 +300,7 @@ def _is_uninspected(files: Files, node: str) -> bool:
 def _find_databases_to_inspect(
     view: ClusterView, files: Files, copy: str, unread: list[Database], newer_copies: CopiesAhead
 ) -> list[Database]:
-    """Return the databases whose files on the chosen node ``copy`` must be read before a plan is possible."""
+    """Return the databases whose files must be read before a plan is possible, on the node that ``copy`` names."""
     if newer_copies:
         is_source = any(newer.node == copy for copies in newer_copies.values() for newer in copies)
         return _find_unknown_databases(view, copy, files.get(copy)) if is_source else []
@@ -303,9 +311,9 @@ def _find_databases_to_inspect(
 def _find_unknown_databases(view: ClusterView, node: str, files: NodeFiles | None) -> list[Database]:
     """Return the running databases for which pasted input does not show which cluster the file on ``node`` belongs to.
 
-    The start script starts sb only after nb, so input that was collected in between has no sb status. If nb on ``node``
-    belongs to an older cluster, sb probably does too. A plan that kept the running sb would wait forever for that
-    server to join, and would leave its rows behind.
+    The start script starts sb only after nb, so input that was collected in between has no sb status. If the nb file
+    on ``node`` belongs to an older cluster, its sb file probably does too. A plan that kept the running sb would then
+    wait forever for the sb server on ``node`` to join, and would not recover that server's rows.
     """
     if not view.from_input:
         return []
@@ -323,8 +331,9 @@ def _is_gone(node: Node, lost_nodes: tuple[str, ...]) -> bool:
 def _refuse_unread(
     view: ClusterView, files: Files, databases: list[Database], lost_nodes: tuple[str, ...], arguments: str
 ) -> Plan | None:
-    """Return a refused plan if a file that may hold the best copy is unread and ``lost_nodes`` does not name its
-    node.
+    """Return a refused plan if a file that may hold the best copy could not be read, or else None.
+
+    Nodes in ``lost_nodes`` are skipped, because the operator has given up their data.
     """
     nodes = [node for node in view.nodes if not _is_gone(node, lost_nodes)]
     refusals = [(node, check) for node in nodes for check in check_readable(view, files, node, databases, arguments)]
@@ -339,7 +348,8 @@ def _add_unread_copies(
 ) -> CopiesAhead:
     """Return ``copies_ahead`` plus the unreadable files that the operator has agreed to discard.
 
-    These are the files on the nodes ``lost_nodes``, if the operator keeps the running cluster of the node ``copy``.
+    These are the unreadable files on the nodes in ``lost_nodes``. They are only added for a database that has a leader
+    and is running on the node that ``copy`` names, because the operator then keeps the running cluster.
     """
     result = dict(copies_ahead)
     for database in DATABASES:
@@ -357,7 +367,7 @@ def _add_unread_copies(
 
 
 def _accept_unread(view: ClusterView, step: Step, files: Files, lost_nodes: tuple[str, ...]) -> Step:
-    """Let ``step`` set an unread file aside if the operator has named its node with ``--gone``."""
+    """Return ``step``, allowed to rename an unreadable file if the operator has named its node with ``--gone``."""
     if not isinstance(step, steps.SetAside) or {step.node, step.address}.isdisjoint(lost_nodes):
         return step
     return replace(step, given_up=True) if unread_files(view, files.get(step.node), (step.database,)) else step
@@ -413,7 +423,9 @@ def _plan_from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ..
         ) is None:
             seen = f"{name} is older than a recovery that was started on another node"
             raise BadInput(seen, todo="finish that recovery first: ovnswap plan recover")
-    else:  # Set aside the files of the current servers, not of the members recorded in the file.
+    else:
+        # The members recorded in the file may be outdated. Use NODE_IPS, so that the current servers' files are set
+        # aside.
         source = replace(source, members=tuple(("", host) for host in lookup.read_node_ips(view)))
     if not _is_stopped(view) and any(view.leader(db) is None for db in DATABASES if db is not database):
         raise BadInput(f"{file} contains only {database}, but the other database has no leader", todo="ovnswap status")
@@ -518,9 +530,8 @@ def _assess_loss(
     }
     missing = tuple((server, host) for server, host in listed.items() if server not in can_restart)
     left, needed = sum(can_restart.values()), majority(len(listed))
-    member_copies = member_copies or tuple(
-        authoritative
-    )  # Fall back to the copies of kicked servers if no others remain.
+    # Fall back to the copies of kicked servers if no member has one.
+    member_copies = member_copies or tuple(authoritative)
     return DatabaseLoss(
         database, member_copies, missing, left, needed, left < needed or view.leader(database) is not None
     )
@@ -531,11 +542,12 @@ def _select_clusters(
 ) -> set[str]:
     """Return the IDs of the authoritative clusters. Raise :class:`BadInput` if the operator must choose one.
 
-    Use the clusters on the node ``copy`` if it has any, preferring files in use to files that were set aside. Otherwise
-    use the only cluster with several members, because a server that lost its disk bootstraps a single-member cluster.
-    If there is no such cluster, consider all copies, including those that were set aside.
+    If the node that ``copy`` names has copies, use their clusters, and prefer files in use to renamed files.
+    Otherwise, use the only cluster that has several members, because a server that lost its disk bootstraps a
+    single-member cluster. If there is no such cluster, consider all copies, including renamed files.
 
-    A cluster created by an earlier recovery competes with the old cluster as soon as clients may have written to it.
+    If an earlier recovery has created a cluster and clients may have written to it, the operator must choose between
+    that cluster and the old one.
     """
     in_use = [candidate for candidate in usable if not candidate.is_kept]
     set_aside = [candidate for candidate in usable if candidate.is_kept]
@@ -664,16 +676,16 @@ def _is_host_ready(view: ClusterView, host: str) -> bool:
 def _find_kicked_servers(
     view: ClusterView, losses: list[DatabaseLoss], copies: Iterable[DatabaseCopy]
 ) -> list[tuple[Database, Node]]:
-    """Return each database and node where the node was kicked, but still has the file and is needed by the other
-    database.
+    """Return the (database, node) pairs in which a kicked server blocks the recovery of the other database.
 
-    The pod on such a node crash-loops, which also stops a server that is needed for quorum. Files that may contain rows
-    missing from the other copies are excluded.
+    The node was kicked from one database but still has its file, so its pod crash-loops. That also stops the node's
+    other server, which is needed for quorum. A file is not included if it may contain rows that the other copies lack.
     """
     members = {db: {host_of(entry.address) for entry in health.members(view, db)} for db in DATABASES}
     members |= {loss.database: {host for _, host in loss.best.members} for loss in losses}
     needed = {host for loss in losses for host in members[loss.database]}
-    # For the other databases, copies_ahead() has already compared the copies with the leader.
+    # Only the databases in ``losses`` need a comparison. For the others, copies_ahead() has already compared the
+    # copies with the leader.
     best = {loss.database: loss.best for loss in losses}
     in_use = ((copy, best.get(copy.database, copy)) for copy in copies if copy.members and not copy.is_kept)
     older = (copy for copy, other in in_use if copy.cluster_id == other.cluster_id and copy.commit <= other.index)
@@ -685,9 +697,9 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
     """Return a plan for a cluster that has enough copies to elect a leader once the remaining members run.
 
     The plan restarts ovn-central with the membership recorded in the copies, including the labels and addresses of
-    members that are down. This applies if an interrupted recovery left ovn-central stopped, or if a kicked server
-    prevents an election. It also applies if both databases are affected and NODE_IPS or the labels prevent a member
-    from running. Otherwise the plan is refused.
+    members that are down. It is refused unless a restart can help, which is the case in three situations. An
+    interrupted recovery may have left ovn-central stopped. A kicked server may prevent an election. Or both databases
+    have no leader, and NODE_IPS or the labels keep a member from running.
     """
     summaries = [
         f"{loss.database}: {loss.left} of {len(loss.best.members)} members still have their data, and quorum is "
@@ -696,7 +708,8 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
     ]
     target = lookup.to_target(lookup.find_node(view, losses[0].best.node))
     hosts = [*dict.fromkeys([target.address, *(host for loss in losses for _, host in loss.best.members)])]
-    # Reorder the hosts, because the first host in NODE_IPS bootstraps a cluster if it has no file.
+    # Put the nodes with a kicked server last. Their files are set aside, and the first host in NODE_IPS bootstraps a
+    # cluster if it has no file.
     if kicked := _find_kicked_servers(view, losses, copies):
         hosts += sorted(health.all_member_hosts(view).difference(hosts))
         hosts.sort(
@@ -715,7 +728,7 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
     down = tuple(host for host in hosts if not _is_host_ready(view, host))
     missing = tuple(dict.fromkeys([*down, *(host for loss in losses for _, host in loss.missing)]))
     members = [node for host in hosts if (node := view.node_at(host)) is not None]
-    # A kicked server makes leadership unstable, so do not require the databases to be leaderless.
+    # With a kicked server, a leader may appear briefly. Do not let StopCentral refuse because of such a leader.
     leaderless = () if kicked else tuple(db.value for db in DATABASES)
     plan_steps: list[Step] = [] if _is_stopped(view) else [steps.StopCentral(leaderless, ())]
     plan_steps += build_node_ips_steps(view, tuple(hosts))
@@ -751,7 +764,7 @@ def _plan_rebuild(
     *,
     empty_sb: bool = False,
 ) -> Plan:
-    """Build the plan that rebuilds the ``losses`` databases from the copies on ``source_node``.
+    """Build the plan that rebuilds the databases in ``losses`` from the copies on ``source_node``.
 
     Args:
         arguments: The subcommand and its options, for use in advice.
@@ -788,9 +801,8 @@ def _plan_rebuild(
     plan_steps += [steps.Unlabel(node.name, view.label[0]) for node in to_unlabel]
     plan_steps += build_node_ips_steps(view, after)
     for loss in losses:
-        chosen_copy = loss.find_copy_on(
-            source_node.name
-        )  # A single-member cluster can start without being bootstrapped again.
+        chosen_copy = loss.find_copy_on(source_node.name)
+        # A copy that is in use and has this node as its only member can start as it is, without a new bootstrap.
         if (
             chosen_copy
             and loss.is_lost
@@ -803,8 +815,8 @@ def _plan_rebuild(
     for loss in losses:
         unmoved = (copy for copy in loss.copies if dict(copy.members).get(copy.server_id) not in dead)
         stay = {copy.node for copy in unmoved} if not loss.is_lost else set()
-        # Include unlisted nodes that have a file of the discarded cluster. It would later be mistaken for the last
-        # copy.
+        # Also set aside the discarded cluster's files on nodes that are not listed or labeled. Such a file would later
+        # be mistaken for the last copy of the data.
         discarded = [status.cluster_id for database, _, status in bootstrapped if database is loss.database]
         strays = {copy.node for copy in copies if copy.cluster_id in discarded and not copy.is_kept} - {
             source_node.name
@@ -826,7 +838,8 @@ def _plan_rebuild(
             steps.Label(node.name, *view.label) for node in (source_node, *others) if node not in view.labelled()
         ]
         plan_steps.append(steps.Scale(CENTRAL, len(after)))
-        # The previous server ID of a rival leader is still a member.
+        # A node that led a second cluster still has its previous server ID in the main cluster. Ignore its health
+        # until that ID is removed and the node has rejoined.
         down = tuple(sorted(dead.union(node.address for _, node in rivals)))
         for node in sorted((source_node, *others), key=lambda member: member.address in down):
             plan_steps += [
@@ -914,7 +927,8 @@ def _run_checks(
 def _is_rejoining(view: ClusterView, losses: list[DatabaseLoss], host: str) -> bool:
     """Return whether every server that is missing on ``host`` is running and waiting to join.
 
-    Kube-OVN re-creates a damaged file from its saved header. The server then keeps its ID, and may restore quorum.
+    Kube-OVN re-creates a damaged file from the cluster ID and server ID that it has saved in the ``.hdr`` file. The
+    server therefore keeps its ID, and may restore quorum.
     """
     return all(
         any(host_of(status.address) == host and health.is_joining(status) for _, status in view.statuses(loss.database))
@@ -1000,7 +1014,8 @@ def _plan_remaining_steps(
     nodes = [node for node in nodes if node.name not in kicked or _find_foreign_servers(view, node, copies_ahead)]
     first = view.node_at(after[0]) if after else None
     source_node = view.node(copy) or first  # A resumed run passes this node to --copy.
-    # A joining node that the paused rollout excludes is left to its own membership change.
+    # If the rollout is paused and a node's pod does not list its own address, an unfinished membership change is
+    # adding that node. Leave the node to that change.
     if (central := view.workload(CENTRAL)) is not None and central.paused:
         pod_addresses = {
             pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active
@@ -1008,7 +1023,8 @@ def _plan_remaining_steps(
         nodes = [node for node in nodes if node.address in (pod_addresses.get(node.name) or listed)]
     rejoin_steps = _build_rejoin_steps(view, nodes, copies_ahead, files)
     placed = len(after) - sum(view.central_pod(node.name) is None for node in nodes)
-    # Scale up first, or the restarted pod could be scheduled onto a member that has no pod.
+    # Scale up first. Otherwise, the replacement for a restarted pod could be scheduled onto another member's node that
+    # has no pod.
     if rejoin_steps and lookup.require_central(view).replicas < placed:
         rejoin_steps.insert(0, steps.Scale(CENTRAL, placed))
     outside = [node for node in view.nodes if node.name in discarded and node not in nodes]
@@ -1060,9 +1076,8 @@ def _plan_remaining_steps(
         if refusal := _refuse_unread(view, unresponsive_files, list(DATABASES), lost_nodes, arguments):
             return refusal
         if uninspected := [name for name in unresponsive if _is_uninspected(files, name)]:
-            raise explain_uninspected_files(
-                view, (), uninspected, arguments
-            )  # These files may contain the copy that --copy is meant to discard.
+            # These files may contain the copy that --copy is meant to discard.
+            raise explain_uninspected_files(view, (), uninspected, arguments)
         raise NothingToDo("nb and sb both have a leader, so there is nothing to recover", todo="ovnswap status")
     plan_steps += [steps.ResetAgents(), *build_client_updates(view, after)]
     order = (
@@ -1084,10 +1099,13 @@ def _plan_remaining_steps(
 
 
 def _build_rejoin_steps(view: ClusterView, nodes: list[Node], copies_ahead: CopiesAhead, files: Files) -> list[Step]:
-    """Return steps that make servers rejoin the retained cluster if their files are foreign or are to be discarded.
+    """Return the steps that make the servers on ``nodes`` rejoin the cluster that is kept.
 
-    Servers that are still joining have nothing to back up, and are handled last. Members of the old cluster connect to
-    every address that they know, and a joining server adopts the first cluster ID that it receives.
+    This applies to servers whose file belongs to another cluster, or is among the ``copies_ahead`` to discard.
+
+    Servers that are still joining have nothing to back up. They are restarted last, because a joining server adopts
+    the first cluster ID that it receives, and running members of the discarded cluster connect to every address that
+    they know.
     """
     foreign = {node.name: _find_foreign_servers(view, node, copies_ahead) for node in nodes}
     rejoining = [node for node in nodes if foreign[node.name]]
@@ -1101,9 +1119,8 @@ def _build_rejoin_steps(view: ClusterView, nodes: list[Node], copies_ahead: Copi
     for number, node in enumerate(rejoining, start=1):
         old = foreign[node.name]
         to_rejoin = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
-        file_names = (
-            files[node.name].names if node.name in files else None
-        )  # An interrupted run may have renamed the files.
+        # Check the file names, because an interrupted run may have renamed the files already.
+        file_names = files[node.name].names if node.name in files else None
         served = [db for db, server in old.items() if server is not None and not health.is_joining(server)]
         plan_steps += [steps.Backup(db, node.name) for db in served if file_names is None or db.file in file_names]
         down = (*(other.address for other in rejoining[number:]), *_find_other_unhealthy_hosts(view, node))

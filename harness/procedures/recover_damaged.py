@@ -36,9 +36,11 @@ EMPTY_SB_NOTE = f"the old sb files stay on their nodes as {SB.file}.aside-TIME"
 def discount_damaged_copies(view: ClusterView, files: Files, chosen: str) -> dict[str, NodeFiles]:
     """Return ``files`` without the damaged copies of each database that needs a rebuild because of the damage.
 
-    Neither Kube-OVN's start script nor ``cluster-to-standalone`` accepts a damaged file. Raise :class:`BadInput` with
-    the command that salvages its intact records if those may include rows that no intact copy has, unless the operator
-    has ``chosen`` a node with an intact copy.
+    Neither Kube-OVN's start script nor ``cluster-to-standalone`` accepts a damaged file.
+
+    The readable records of a damaged file may include rows that no intact copy has. In that case, raise
+    :class:`BadInput` with the command that salvages these records. Do not raise it if ``chosen``, the node given with
+    ``--copy``, has an intact copy.
     """
     result = dict(files)
     for database in (database for database in DATABASES if view.leader(database) is None):
@@ -75,7 +77,10 @@ def _has_quorum(copy: DatabaseCopy, intact: Iterable[DatabaseCopy]) -> bool:
 
 
 def _explain_salvage(view: ClusterView, best: DatabaseCopy, intact: Sequence[DatabaseCopy]) -> BadInput:
-    """Return an error with the command that copies the records before the damage. Each record has two lines."""
+    """Return an error whose suggested command copies the readable records of the damaged copy ``best`` to a new file.
+
+    Each record has two lines, so the command keeps twice as many lines as ovsdb-tool can read records.
+    """
     name, node = word(best.name), clean(best.node)
     records = f"$(ovsdb-tool show-log {name} 2>/dev/null | grep -c '^record ')"
     command = f"cd {quote_directory(view)} && head -n $((2 * {records})) {name} >{best.database.file}.aside-intact"
@@ -96,7 +101,7 @@ def find_unsearched_nodes(view: ClusterView, files: Files, lost_nodes: Sequence[
     """Return the nodes and addresses that may still have a copy of sb, except for those declared permanently lost."""
     names = [host for host in lookup.read_node_ips(view) if view.node_at(host) is None and host not in lost_nodes]
     if len(names) == len(lookup.read_node_ips(view)):
-        names = []  # Every node has a new address, so the nodes below are the members.
+        names = []  # All addresses have changed, so the candidate nodes below are the same machines.
     for node in candidate_nodes(view):
         node_files = files.get(node.name)
         is_searched = (

@@ -41,8 +41,9 @@ def format_node_script(view: ClusterView, nodes: Iterable[str]) -> str:
 
 
 def request_node_files(view: ClusterView, nodes: Iterable[str], command_line: str) -> str:
-    """Return the advice to add the output of ``node-files.sh``. ``command_line`` is the verb and options of the
-    recovery.
+    """Return the advice to run ``node-files.sh`` on ``nodes`` and add its output to the input.
+
+    ``command_line`` is the recovery's subcommand with its options, which the advice quotes.
     """
     request = request_output(
         ". It reads the database files on the nodes and changes nothing. Its output is enough to plan a recovery, "
@@ -213,8 +214,9 @@ def quote_directory(view: ClusterView) -> str:
 
 
 def _advise_restoring_copies(view: ClusterView, read_files: FileInspector) -> str:
-    """Return instructions to restore copies saved by an earlier recovery or Kube-OVN's start script, or "" if none
-    exist.
+    """Return instructions to restore the database files that an earlier recovery or Kube-OVN's start script has saved.
+
+    Return "" if there are no such files.
     """
     directory, commands = quote_directory(view), []
     for node in candidate_nodes(view):

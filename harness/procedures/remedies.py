@@ -1,7 +1,7 @@
-"""Find a remedy for each problem in a cluster by building candidate plans.
+"""Find a suggested fix, called a remedy here, for each problem in a cluster by building candidate plans.
 
-A plan is recommended only if it passes its preflight checks in the current state. This prevents advice that leads to a
-refusal or to a loop.
+A plan is recommended only if it passes its preflight checks in the current state. This prevents advice that ovnswap
+would then refuse, or that leads back to the same problem.
 """
 
 from __future__ import annotations
@@ -50,19 +50,19 @@ NAMED_PLAN_DESCRIPTIONS = {
     "add": "add {}",
     "remove": "remove {}",
 }
-"""The descriptions that name the plan's node."""
+"""Variants of :data:`PLAN_DESCRIPTIONS` with a placeholder for the node's name."""
 
 
 RECONCILE_ADVICE = "update NODE_IPS, the node labels and the replica count to match the Raft members"
 WAIT_ADVICE = "wait a minute, then check again"
 CHECKS_WITHOUT_REMEDY = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
-"""The IDs of plan checks that report a blocker without a verified remedy."""
+"""The IDs of preflight checks whose advice is normally not passed on as a fix, because no plan has verified it."""
 
 
 def diagnose(
     view: ClusterView, files: Mapping[str, NodeFiles] | None = None, *, begun: bool = False
 ) -> tuple[Check, ...]:
-    """Return all findings with their remedies, blocking findings first. The result is empty for a healthy cluster.
+    """Return all findings with their suggested fixes, blocking findings first. A healthy cluster has none.
 
     ``files`` contains the inspected database directories, by node. ``begun`` means that a run is unfinished.
     """
@@ -79,19 +79,20 @@ def diagnose(
 
 
 def needs_remedy(check: Check) -> bool:
-    """Return whether ``check`` needs a remedy. Warnings other than DRIFT already include their own advice."""
+    """Return whether ``check`` needs a suggested fix. Warnings other than DRIFT already include their own."""
     return check.verdict == REFUSED or check.id == "DRIFT"
 
 
 def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
-    """Return the plan that :func:`build_plan` builds for a request, with a remedy added to each refusal."""
+    """Return the plan that :func:`build_plan` builds for ``wanted``, with a suggested fix for each blocking check."""
     if (unknown := access.unknown_state(view, wanted.gone)) is not None:
         raise Refused(unknown.seen, why=unknown.why, todo=f"{unknown.todo}: {unknown.commands[0]}")
     plan = build_plan(wanted, view, look)
     if not plan.refusals:
         return plan
     finder, reconciling = RemedyFinder(view, look), replace(wanted, mend=True)
-    # Suggest the requested plan, because it also compares the new node's files and a different plan may be refused.
+    # Some advice suggests "apply repair" or "apply readdress" only to compare a node's files. Suggest the requested
+    # command instead, because it also compares those files and the other plans may be refused.
     node_pattern = re.escape(word(wanted.spare or wanted.node))
     suggestion = re.compile(rf"(?<=ovnswap apply )(?:repair|readdress) {node_pattern}(?= {re.escape(COMPARES_FILES)})")
     replacement = (
@@ -119,10 +120,10 @@ def _prefix_advice(prefix: str, advice: str) -> str:
 
 
 class RemedyFinder:
-    """Find remedies by building candidate plans for one cluster view. Each plan is built only once.
+    """A search for the fix (remedy) of each failed check in one cluster view. It builds each candidate plan only once.
 
-    ``begun`` means that an unfinished run has changed NODE_IPS, the labels or the replicas. Remedies then avoid
-    reverting those changes.
+    ``look`` returns the database files of a node. ``begun`` means that an unfinished run has changed NODE_IPS, the
+    labels or the replicas. The suggested fixes then avoid reverting those changes.
     """
 
     def __init__(self, view: ClusterView, look: FileInspector, *, begun: bool = False) -> None:
@@ -136,7 +137,7 @@ class RemedyFinder:
         self._plans: dict[PlanRequest, Plan | OvnswapError] = {}
 
     def add_remedy(self, check: Check) -> Check:
-        """Return ``check`` with a remedy. Keep its own advice if that already describes a manual fix."""
+        """Return ``check`` with a suggested fix. Keep its own advice if that already describes a manual fix."""
         if not needs_remedy(check):
             return check
         remedy = self._find_remedy(check, set())
@@ -148,7 +149,8 @@ class RemedyFinder:
             )
         elif self._has_unfinished_run and has_tag(remedy.todo, Advice.ONLY_START_NODES):
             other = RemedyFinder(self._original_view, self._read_files).add_remedy(check)
-            # Omit commands that would undo the run. They are shown if resume is refused.
+            # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
+            # commands are shown if ovnswap resume is refused.
             remedy = remedy if other.commands else other
         if remedy.todo and not (self._view.unknown and has_tag(remedy.todo, Advice.ONLY_WITH_ACCESS)):
             return replace(check, todo=remedy.todo, commands=remedy.commands)
@@ -167,9 +169,10 @@ class RemedyFinder:
         return [node for host in dict.fromkeys(hosts) if (node := self._view.node_at(host)) is not None]
 
     def _find_remedy(self, check: Check, tried: set[PlanRequest]) -> Check:
-        """Return ``check`` with a remedy, or with an empty ``todo`` if none is found.
+        """Return ``check`` with a suggested fix, or with an empty ``todo`` if none is found.
 
-        A remedy reconciles the Kubernetes configuration, starts nodes, or runs a plan that passes its checks.
+        The fix reconciles the Kubernetes configuration, starts nodes, or runs a plan that passes its checks. ``tried``
+        collects the plans that were already considered, so that the search ends.
         """
         if check.id == "LAST-COPY":
             return self._advise_on_last_copy(check)
@@ -189,7 +192,7 @@ class RemedyFinder:
             )
             return replace(check, todo=f"{paused}: ovnswap plan {remaining.quoted_arguments}", commands=())
         nodes = self._find_nodes(check)
-        # No configuration change can start pods on these nodes.
+        # If all affected nodes are down, no configuration change can start their pods.
         dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)
         if not dead and (
             commands := node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
@@ -204,9 +207,8 @@ class RemedyFinder:
                         check, todo=f"add the node again: ovnswap plan {addition.quoted_arguments}", commands=()
                     )
             return replace(check, todo=f"{RECONCILE_ADVICE}{self._suggest_completion(check)}", commands=commands)
-        if incomplete := stale_input.partly_told.detect(
-            self._view
-        ):  # Every plan is refused while the input is incomplete.
+        # Every plan is refused while the input is incomplete, so ask for the missing input first.
+        if incomplete := stale_input.partly_told.detect(self._view):
             return replace(check, todo=incomplete[0].todo, commands=incomplete[0].commands)
         if (manual := self._unblock_rollout(check) or check).todo:
             return manual
@@ -228,7 +230,7 @@ class RemedyFinder:
         return replace(remedy, todo=tag(_prefix_advice(if_gone, remedy.todo), Advice.START_NODES_OR_ELSE))
 
     def _unblock_rollout(self, check: Check) -> Check | None:
-        """Return ``check`` with the commands that replace its pod, if a stalled rollout keeps that pod outdated."""
+        """Return ``check`` with commands that replace its pod if a stalled rollout keeps it outdated, or else None."""
         stalled = [] if self._has_unfinished_run else node_lists.find_stalled_pods(self._view)
         pod = next((pod for pod in stalled if pod.address in check.hosts), None)
         if pod is None:
@@ -242,8 +244,8 @@ class RemedyFinder:
     def _advise_on_last_copy(self, check: Check) -> Check:
         """Correct the advice of a LAST-COPY finding if unreachable members may have a better copy.
 
-        The suggested ``recover`` command would then be refused, so it is replaced with the advice of that refusal. The
-        rest of the advice stays, because it contains the option that keeps the running data.
+        The ``recover`` command that the finding suggests would then be refused, so replace it with the advice of that
+        refusal. Keep the rest of the finding's advice, because it explains how to keep the running cluster's data.
         """
         for node in self._find_nodes(check) if check.hosts else ():
             plan = self._build_plan(PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, node.name))
@@ -267,7 +269,8 @@ class RemedyFinder:
     def _suggest_old_addresses(self) -> str:
         """Return the advice to restore the old node addresses, or "" if it does not apply.
 
-        If the members' addresses have changed and a database has no leader, no server can admit the new addresses.
+        The advice applies if the members' addresses have changed and a database has no leader. Without a leader, the
+        nodes cannot join again at their new addresses.
         """
         view = self._view
         old = [host for host in view.node_ips if view.node_at(host) is None]
@@ -277,7 +280,10 @@ class RemedyFinder:
         return f"restore the previous address{'es' * (len(new) > 1)} of {join_names(new)} ({', '.join(old)})"
 
     def _find_allowed_plan(self, check: Check, tried: set[PlanRequest]) -> Check:
-        """Return ``check`` with the first candidate plan that is allowed, or else a remedy for what blocks them."""
+        """Return ``check`` with the first candidate plan that passes its preflight checks as the suggested fix.
+
+        If all candidates are refused, suggest a fix for the problem that blocks them.
+        """
         refused: list[Check] = []
         for request in list(self._list_candidates(check, tried)):
             if request in tried:
@@ -312,7 +318,7 @@ class RemedyFinder:
             if remedy.todo and not has_tag(remedy.todo, Advice.ONLY_START_NODES):
                 return remedy
             best = best if best.todo else remedy
-        # Retry, which now includes repairs with --reconcile.
+        # Search again. The repairs are now in ``tried``, so the candidates include repairs with --reconcile.
         return self._find_allowed_plan(check, tried) if refused and not best.todo else best
 
     def _describe_plan(self, request: PlanRequest) -> str:
@@ -326,8 +332,9 @@ class RemedyFinder:
     def _list_candidates(self, check: Check, tried: set[PlanRequest]) -> Iterator[PlanRequest]:
         """Yield the requests that may fix ``check``, least disruptive first.
 
-        Only members whose node is down or deleted are removed. If a repair was already tried, two unhealthy members
-        block each other, so the repair is offered again with ``--reconcile``.
+        Only members whose node is down or deleted are replaced or removed. If a repair is already in ``tried``, it may
+        have been refused because two unhealthy members block each other. It is then offered again with
+        ``--reconcile``, which allows that.
         """
         view = self._view
         hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
@@ -359,17 +366,18 @@ class RemedyFinder:
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, "", gone=(*down, *gone))
 
     def find_remaining_change(self) -> PlanRequest | None:
-        """Return the request that completes a change without a run record, or None if no such plan passes its checks.
+        """Infer the request of an incomplete membership change that has no run record.
 
-        The previous membership is read from OVN_DB_IPS of the DaemonSets, because plans update it last.
+        Return None if no plan that completes the change passes its checks. The previous membership is read from
+        OVN_DB_IPS of the DaemonSets, because plans update that value last.
         """
         view = self._view
         daemonset_values = (
             workload.env.get("OVN_DB_IPS", "") for workload in view.workloads if workload.kind == "DaemonSet"
         )
         before = {host for listed in daemonset_values for host in split_list(listed)}
-        # A plan changes NODE_IPS first only to add a node. If no node was added, assume that NODE_IPS was edited
-        # manually.
+        # NODE_IPS counts as evidence only if it has gained an address, because a plan changes it first only when it
+        # adds a node. If it has only lost addresses, assume that it was edited manually.
         current = [
             {*view.node_ips} if {*view.node_ips} - before else before,
             {node.address for node in view.labelled()},

@@ -1,4 +1,4 @@
-"""Repair one member in place by setting aside its damaged, foreign or unusable database files.
+"""Repair one member in place by renaming its database files if they are damaged, unusable or from another cluster.
 
 The plan kicks only the affected servers, by server ID, and restarts one pod. The servers then rejoin and receive a copy
 from the other members. The partial node failure procedure in Kube-OVN's "OVN DB backup and recovery" does the same
@@ -122,7 +122,7 @@ def repair(
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is not an ovn-central member", todo=f"ovnswap plan add {name}")
     files = inspect_nodes(view, inspect_files, node.name)
-    # A stale server ID can be kicked even if other hosts also have stale IDs.
+    # If the repair only kicks stale server IDs, stale IDs on other hosts must not block it.
     others = (
         {host for db in DATABASES for host in health.duplicate_hosts(view, db)} if not damage.needs_rejoin else set()
     )
@@ -215,9 +215,10 @@ def is_needed_for_quorum(view: ClusterView, database: Database, node: Node) -> b
 def _would_stall(view: ClusterView, database: Database, node: Node, damage: MemberDamage) -> bool:
     """Return whether ``database`` needs no repair but loses quorum while the pod on ``node`` restarts."""
     others = health.running_hosts(view, database).intersection(health.member_hosts(view, database))
-    # This host becomes the first in NODE_IPS. It must be running, or it might bootstrap a cluster for lack of a file.
+    # If ovn-central is restarted, ``first`` becomes the first host in NODE_IPS. Its server must be running, which
+    # proves that it has a file. Without one, it could bootstrap a new cluster.
     first = next((host for host in view.node_ips if host != node.address), "")
-    # An unresponsive member may just be down.
+    # Require that the servers to repair are already kicked. One that is still a member may only be down temporarily.
     is_kicked = not any(find_stale_entries(view, db, node.address) for db in damage.databases)
     return (
         database not in damage.databases
@@ -253,8 +254,9 @@ def _build_steps(
         yield AwaitReturn(name, host, _to_names(unresponsive))
     file_names = files[name].names if name in files else None
     yield from (Backup(database, name) for database in foreign if file_names is None or database.file in file_names)
-    # Stop the server of a second cluster first. Clients write to it, and from Kube-OVN v1.14.21, two leaders that
-    # detect each other terminate their pods. This requires a known label that selects nodes only for ovn-central.
+    # If the node runs a server of a second cluster, stop it first. Clients write to it, and from Kube-OVN v1.14.21,
+    # two leaders that detect each other terminate their pods. Stopping it means removing the node's label, so the
+    # label must be known and used only for ovn-central.
     if stops_server := bool(foreign) and _has_dedicated_label(view) and not stalled:
         yield from (Unlabel(name, key), DeletePod(name, host), AwaitInOrder((host, *down)))
     yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
@@ -267,7 +269,7 @@ def _build_steps(
         (SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in damage.needs_rejoin
     )
     is_labelled = node in view.labelled()
-    # A server that was already kicked needs no pod until now.
+    # Label the node only now that its files are set aside, so that its new pod starts without them.
     if stops_server or (not is_labelled and {*damage.needs_rejoin} - {*members}):
         yield Label(name, key, value)
     if stalled:
@@ -276,9 +278,8 @@ def _build_steps(
     elif damage.needs_rejoin and not stops_server and (is_labelled or view.central_pod(name) is not None):
         yield RestartPod(name, host, _to_names(damage.needs_rejoin), down)
     yield AwaitVoter(name, host, down)
-    if stops_monitor or (
-        monitor is not None and monitor.replicas != replicas
-    ):  # An interrupted run may have stopped it.
+    # Also restore the replica count of kube-ovn-monitor if an interrupted repair has stopped it.
+    if stops_monitor or (monitor is not None and monitor.replicas != replicas):
         yield ScaleMonitor(replicas)
 
 
@@ -325,8 +326,9 @@ def _explain_order(node: Node, damage: MemberDamage) -> str:
 
 
 def _find_unread_databases(view: ClusterView, node: Node, damage: MemberDamage, files: Files) -> list[Database]:
-    """Return the databases to repair that do not list ``node`` as a member and whose copy on ``node`` was not
-    inspected.
+    """Return the databases to repair whose file on ``node`` has unknown content.
+
+    A database is skipped if its server on ``node`` responds or is still a member.
     """
     if node.name in files and all(files[node.name].is_known(database) for database in damage.needs_rejoin):
         return []
@@ -378,7 +380,8 @@ def _run_checks(
         for check in plan_checks.check_raft_health(view, ignore=ignored)
         if not ignored.issuperset(check.hosts or ("",))
     ]
-    for database in damage.needs_rejoin:  # Ignore a leader that is only busy with a failing attempt to add this server.
+    # If the leader's only pending change is a failing attempt to add this server, do not refuse the repair.
+    for database in damage.needs_rejoin:
         if check_other_members(view, database, node.address, down) is None:
             checks = [
                 check

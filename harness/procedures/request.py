@@ -36,10 +36,11 @@ class PlanRequest:
 
     Attributes:
         spare: The new node for ``replace``, or the database for ``restore``.
-        at_once: See :class:`harness.procedures.guarded.PlanOptions`.
+        at_once: The number of nodes whose DaemonSet pods restart concurrently, or 0 for the default.
+        gone: For ``recover``, the nodes or addresses that the operator declares permanently lost.
         given: A fixed plan, such as a runbook or a third-party plan, that replaces the procedure. Its steps are used
             unchanged, regardless of the cluster's state.
-        saved: A plan saved by ovnswap, which is used until the cluster has changed.
+        saved: A plan that ovnswap saved earlier. Its steps are reused unless the cluster has changed since then.
     """
 
     procedure: str

@@ -1,7 +1,7 @@
 """Remove a node from ovn-central, and then from Kubernetes as described in Kube-OVN's "Delete Work Node".
 
-That procedure is intended for worker nodes. Running it on a member first would leave both databases with a permanently
-lost member.
+Kube-OVN's procedure is intended for worker nodes. If it ran while the node was still a member, both databases would
+keep a member that never returns.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Detection of problems in a cluster view. ``status``, the preflight checks and ``apply`` share this one catalogue.
+"""Detection of problems in a cluster view. ``status``, the preflight checks and ``apply`` all use it.
 
-Start with :func:`findings` below and with ``base.py``, which defines a condition. The conditions are in ``conditions``,
-and ``explanations.md`` has the text for ``ovnswap explain``. :mod:`harness.procedures.remedies` adds the suggested
-fixes that need a plan. The tests are in ``tests/unit/procedures/diagnosis``.
+A condition is a kind of problem, and a finding is one occurrence of it. Start with :func:`findings` below and with
+``base.py``, which defines both. The conditions are in ``conditions``, and ``explanations.md`` has the text for
+``ovnswap explain``. If fixing a finding needs a plan, :mod:`harness.procedures.remedies` adds the suggested fix. The
+tests are in ``tests/unit/procedures/diagnosis``.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from harness.procedures.diagnosis.conditions import CATALOGUE, access
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:
     """Return all findings for ``view``, blocking findings first. The result is empty for a healthy cluster.
 
-    Findings that need a plan to fix them have no advice yet. :func:`harness.procedures.remedies.diagnose` adds it.
-    ``files`` contains the inspected database directories, by node.
+    If fixing a finding needs a plan, the finding has no suggested fix yet.
+    :func:`harness.procedures.remedies.diagnose` adds it. ``files`` contains the inspected database directories, by
+    node.
     """
     if (unknown := access.unknown_state(view)) is not None:
         return (unknown,)  # The other conditions would treat the servers that were not queried as down.

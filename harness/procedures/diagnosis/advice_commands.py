@@ -49,9 +49,10 @@ def save_file(view: ClusterView, database: Database, node: str) -> str:
 
 
 def set_files_aside(view: ClusterView, database: Database, node: str) -> tuple[str, ...]:
-    """Return commands that rename the database file and the saved Raft header on ``node``.
+    """Return commands that rename the database file and the saved Raft header (``.hdr``) on ``node``.
 
-    They run in the node's pod if it is running, and otherwise on the node itself.
+    The server then starts without them. The commands run in the node's pod if it is running, and otherwise on the node
+    itself.
     """
     pod = view.central_pod(node)
     if pod is not None and pod.phase == "Running" and not pod.reason:
@@ -95,7 +96,7 @@ def restart_command(view: ClusterView, node: str, kept_databases: Sequence[Datab
     """Return a command that restarts the pod on ``node`` by deleting it.
 
     The command first verifies the files of the databases in ``kept_databases``, which the servers will reuse (see
-    :func:`lines.restart`).
+    :func:`lines.restart_command`).
     """
     return lines.restart_command(view, pod_on(view, node), kept_databases)
 

@@ -17,7 +17,7 @@ Files = Mapping[str, NodeFiles]
 """The contents of the inspected database directories, by node."""
 
 Observation = partial(Check, "", "")
-"""A constructor for a :class:`Check` that takes its ID and verdict from its condition."""
+"""A constructor for a :class:`Check` without an ID and a verdict. :meth:`Condition.detect` fills them in."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,12 +25,12 @@ class Condition:
     """A kind of cluster problem, with the function that detects it.
 
     Attributes:
-        find: A function that yields a :data:`Observation` for each occurrence of the condition.
-        blocks_plans: Whether the condition blocks plans.
-        suppressed_ids: The IDs of less specific findings, which this one suppresses for the same hosts and databases.
-        has_plan_check: Whether plans cover the condition in their own checks (:mod:`.plan_checks`), which take the
-        plan's
-            target nodes into account.
+        find: A function that yields an :data:`Observation` for each occurrence of the condition.
+        blocks_plans: Whether the condition's findings get the verdict ``refused`` instead of ``warn``.
+        suppressed_ids: The IDs of less specific findings. A finding of this condition hides them if they concern the
+          same hosts and databases.
+        has_plan_check: Whether plans skip this condition, because their own preflight checks (:mod:`.plan_checks`)
+          cover it and take the plan's target nodes into account.
     """
 
     id: str

@@ -85,9 +85,10 @@ def query_results(view: ClusterView, database: Database) -> dict[str, bool]:
 
 
 def _servers_in_unknown_state(view: ClusterView, database: Database) -> list[Report]:
-    """Return the failed queries of ``database`` whose servers may be live.
+    """Return the reports of the servers of ``database`` that could not be queried but may be live.
 
-    A server can outlive its kubelet. It counts as down on a NotReady node only if no other server contradicts that.
+    A server can keep running after its kubelet has stopped. A server on a NotReady node therefore counts as down only
+    if no other server's status suggests that it is live.
     """
     failed = [report for report in view.reports if report.database is database and _has_exec_failed(report)]
     if view.leader(database) is not None:

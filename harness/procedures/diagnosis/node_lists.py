@@ -20,9 +20,9 @@ from harness.util.quoting import word
 def desired_node_ips(view: ClusterView) -> tuple[str, ...]:
     """Return the value that NODE_IPS should have.
 
-    Listed addresses stay if they belong to a member or a labeled node. Missing members are added if their node is
-    Ready. If a pod or a client already has the same set of addresses, its order is used, because a different order
-    would restart that pod.
+    A listed address stays if it belongs to a member or a labeled node. A missing member is added if its node is Ready.
+    If a pod or a client workload already lists the same addresses, the result uses that order, because a different
+    order would cause an unnecessary restart.
     """
     if not health.all_member_hosts(view):
         return view.node_ips
@@ -45,7 +45,9 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     central, hosts, (key, value) = view.workload(CENTRAL), frozenset(desired_node_ips(view)), view.label
     if central is None or not hosts or not view.knows(Fact.NODE_IPS):
         return
-    # A node may have a member under another address, or the members may be unknown. In these cases, remove nothing.
+    # Do not remove a label, a replica or a client address if the members are unknown, or if no node has one of the
+    # expected addresses. In the second case, a node that looks like a non-member may be a member whose address has
+    # changed.
     members = health.all_member_hosts(view)
     is_uncertain = not members or any(view.node_at(host) is None for host in hosts | members)
     podless = frozenset(host for host in hosts if view.central_pod(view.name_at(host)) is None)
@@ -55,21 +57,22 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield Label(node.name, key, value), frozenset({node.address})
         elif is_placed and not is_member and not is_uncertain and not placement.is_reserved(key):
             yield Unlabel(node.name, key), frozenset({node.address})
-        # If no server responds, a crashing pod on an unlabeled node still holds the replica that a listed node needs.
+        # A pod on a non-member node uses up a replica that a listed node needs. Delete it if it is not Ready. If no
+        # server responds, the members are unknown, so also require that the pod has crashed.
         has_crashed = bool(pod and pod.restarts) and all(view.report(db, node.name) is not None for db in DATABASES)
         is_stray = (podless and not is_uncertain) or ((members or (podless and has_crashed)) and not is_placed)
         if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
             yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not is_uncertain):
         yield Scale(CENTRAL, len(hosts)), podless
-    # Set NODE_IPS after the labels and replicas, because it restarts pods. The rollout waits until the other pods
-    # exist.
+    # Set NODE_IPS after the labels and replicas, because it restarts pods. The rollout then waits until the missing
+    # pods exist before it restarts another member.
     if differ := hosts.symmetric_difference(view.node_ips):
         yield SetEnv("Deployment", CENTRAL, "NODE_IPS", desired_node_ips(view)), differ
     if central.paused:
         yield ResumeRollout(CENTRAL), frozenset()
     # A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while no pod is
-    # Ready.
+    # Ready. Scale to 0 and back instead, which re-creates all pods.
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
     down = [view.leader(db) is None and len(health.running_hosts(view, db)) < majority(len(hosts)) for db in DATABASES]
@@ -82,10 +85,10 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
 
 
 def members_at_risk_of_duplication(view: ClusterView) -> list[str]:
-    """Return the nodes of unresponsive members if restarting all pods could lose quorum, or else an empty list.
+    """Return the nodes of unresponsive members if a rolling restart could lose quorum, or else an empty list.
 
-    A member that has lost its file rejoins with a second server ID. Kubernetes then restarts the next member, although
-    the stale ID still counts toward the cluster size.
+    An unresponsive member may have lost its file. It then rejoins with a second server ID, while its old ID stays in
+    the configuration and raises the quorum size. Kubernetes is unaware of this, and restarts the next member.
     """
     for database in DATABASES:
         hosts, running = health.member_hosts(view, database), health.running_hosts(view, database)
@@ -98,8 +101,9 @@ def members_at_risk_of_duplication(view: ClusterView) -> list[str]:
 def find_stalled_pods(view: ClusterView) -> list[Pod]:
     """Return the pods that cannot start with their outdated NODE_IPS, and that the rollout will never replace.
 
-    While a node is down, its up-to-date pod uses up maxUnavailable, so Kubernetes does not shrink old ReplicaSets.
-    Pods are returned only if all others are up to date, so that a higher maxUnavailable cannot stop a running server.
+    While a node is down, its up-to-date pod is unavailable and uses up maxUnavailable, so Kubernetes deletes no old
+    pods. The fix is to raise maxUnavailable. The result is empty unless all other pods are up to date, because a
+    higher maxUnavailable could otherwise stop a running server.
     """
     central, pods = view.workload(CENTRAL), [pod for pod in view.pods_of(CENTRAL) if pod.active]
     if central is None or central.paused or not view.knows(Fact.NODE_IPS):
@@ -141,8 +145,9 @@ def is_rollout_controlled(view: ClusterView) -> bool:
 def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
     """Return the commands that make NODE_IPS, OVN_DB_IPS, the labels and the replica count match the Raft members.
 
-    Return no commands if ``about`` is not empty and none of its hosts is affected. ``begun`` means that an unfinished
-    run has changed the configuration. In that case, only restore the pods and labels of listed members.
+    ``about`` lists the hosts of interest. If it is not empty and no command concerns one of them, return no commands.
+    ``begun`` means that an unfinished run has changed the configuration. To avoid undoing that run, the commands then
+    only restore the pods and labels of members that are in NODE_IPS.
     """
     steps = list(reconcile_steps(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in steps):
@@ -152,11 +157,12 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
         steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale) and hosts & staying]
     led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
     if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
-        # Kubernetes is unaware that a stale ID counts toward the cluster size, and would restart a member that quorum
-        # needs.
+        # A stale server ID raises the quorum size, and Kubernetes is unaware of it. Do not start a rollout if it would
+        # restart a member that quorum needs.
         steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv | ResumeRollout)]
     # A pod can be Ready although its servers have stopped or are not members, because its probe has not failed yet.
-    # Avoid any step that deletes a pod then, because Kubernetes would pick a member that quorum needs.
+    # Kubernetes would then count that pod as available, and might delete a member that quorum needs. Keep only the
+    # steps that delete no pod.
     running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
     queried = {report.node for report in view.reports}
     if any(
@@ -167,6 +173,6 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
         return ()
     lines = [(step, command) for step, _ in steps for command in step.commands(view)]
-    # These nodes may have the label with a different value.
+    # kubectl label needs --overwrite on the nodes that already have the label with a different value.
     other = [node.name for node in view.nodes if view.label[0] in node.labels]
     return tuple(f"{line}{' --overwrite' * (isinstance(step, Label) and step.node in other)}" for step, line in lines)

@@ -1,6 +1,7 @@
 """Preflight checks for plans, each with an ID, a verdict and a reason.
 
-A check includes advice only if the fix is manual. For the others, :mod:`harness.procedures.remedies` finds a plan.
+A check includes a suggested fix only if the fix is manual. For the other checks, :mod:`harness.procedures.remedies`
+searches for a plan that fixes the problem.
 """
 
 from __future__ import annotations
@@ -101,14 +102,15 @@ def _check_members_alive(view: ClusterView, database: Database, ignore: frozense
 MAX_TERM_GAP = 10
 """The number of terms by which a starting server may be ahead of the leader.
 
-A larger gap indicates a partition, because a leader steps down when it learns of a higher term.
+A leader steps down as soon as it learns of a higher term. If a server is further ahead than this, its messages do not
+reach the leader, which indicates a partition.
 """
 
 
 RESTART_GRACE_MS = 90_000
-"""The time, in milliseconds, during which an unresponsive member may just be restarting.
+"""The time, in milliseconds, for which an unresponsive member is assumed to be restarting.
 
-Kubernetes may also not have noticed yet that its node is down, which takes 40 seconds (kube-controller-manager's
+It also covers the 40 seconds that Kubernetes needs to notice that a node is down (kube-controller-manager's
 node-monitor-grace-period).
 """
 
@@ -116,8 +118,9 @@ node-monitor-grace-period).
 def manual_advice(view: ClusterView, database: Database, host: str) -> str:
     """Return manual advice for the lagging or unresponsive member at ``host``, or "" if there is none.
 
-    The advice is to wait, to fix its connection or disk, or to restart its pod. A server that responds should never be
-    replaced.
+    The advice is to wait, to fix the member's connection or disk, or to restart its pod. Without manual advice, the
+    caller searches for a plan that repairs or replaces the member, which is too drastic for a server that is only
+    lagging.
     """
     own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
     answer = next((status for status in own if host_of(status.address) == host), None)
@@ -217,8 +220,10 @@ def check_drift(view: ClusterView) -> list[Check]:
 
 
 def check_incomplete_changes(view: ClusterView, own_hosts: Iterable[str]) -> list[Check]:
-    """Check that Raft and NODE_IPS agree on every host except those in ``own_hosts``, which the plan changes
-    (HALFWAY).
+    """Check that no earlier membership change is incomplete (HALFWAY).
+
+    Each host must be either both a Raft member and in NODE_IPS, or neither. The hosts in ``own_hosts`` are exempt,
+    because the plan adds or removes them.
     """
     listed = set(view.node_ips)
     configured = health.all_member_hosts(view)
@@ -237,8 +242,9 @@ def _format_hosts(hosts: set[str]) -> str:
 def check_pods(view: ClusterView, ignore: Iterable[str] = (), old_node: str = "") -> list[Check]:
     """Check that every ovn-central pod is Ready, so that a rollout can be controlled (PODS).
 
-    Pods on the nodes in ``ignore`` are exempt. ``old_node`` names an old node that is down. If it was drained or its
-    Node was deleted, its replacement pod is also exempt, because that pod cannot be scheduled until the plan has run.
+    Pods on the nodes in ``ignore`` are exempt. ``old_node`` is the name of the node to remove if that node is down, or
+    else "". If it was drained or its Node was deleted, the pod that replaces its pod is also exempt. That pod cannot
+    be scheduled until the plan has run.
     """
     skipped = frozenset(ignore)
     central = view.workload(CENTRAL)
@@ -273,10 +279,11 @@ def check_pods(view: ClusterView, ignore: Iterable[str] = (), old_node: str = ""
 def check_rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
     """Check that no other rollout is in progress, because the old node's pod must be replaced last (ROLLOUT).
 
-    ``after`` is the final value of NODE_IPS. If the Deployment already has it, the rollout belongs to this procedure.
+    During another rollout, there would be several old ReplicaSets, and the oldest shrinks first regardless of pod
+    deletion costs (Kubernetes: ``scaleDownOldReplicaSetsForRollingUpdate``).
 
-    With several old ReplicaSets, the oldest shrinks first regardless of pod deletion costs (Kubernetes:
-    ``scaleDownOldReplicaSetsForRollingUpdate``).
+    ``after`` is the value of NODE_IPS at the end of the plan. If the Deployment already has it, the rollout belongs to
+    this procedure and is accepted.
     """
     central = view.workload(CENTRAL)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
@@ -345,7 +352,8 @@ def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ..
     elif node.unschedulable:
         why = "ovn-central tolerates the cordon, but the node may be about to reboot"
         checks.append(Check("NODE", WARN, f"node {node.name} is cordoned", why, f"kubectl uncordon {node.name}"))
-    pod = view.central_pod(node.name)  # A pod cannot start if its NODE_IPS lacks its address, but the plan restarts it.
+    pod = view.central_pod(node.name)
+    # A pod cannot start if its NODE_IPS lacks its address. Its member is not dead, because the plan restarts the pod.
     barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
     will_return = barred or node.address in nb_leader.blocked_hosts(view)
     for database in DATABASES:
@@ -404,8 +412,8 @@ def _check_not_kicked(view: ClusterView, node: Node) -> Check | None:
 def check_first_address(view: ClusterView, desired_node_ips: tuple[str, ...]) -> list[Check]:
     """Check that the first address in ``desired_node_ips`` is a member of both databases (FIRST).
 
-    Only the first address in NODE_IPS may bootstrap a cluster, so it must hold the data. Only Raft membership shows
-    that it does.
+    If the first node in NODE_IPS has no database file and finds no leader, it bootstraps a new cluster. That node must
+    therefore have the data, and its Raft membership is the only evidence that it does.
     """
     members = [health.member_hosts(view, database) for database in DATABASES]
     if desired_node_ips and any(hosts and desired_node_ips[0] not in hosts for hosts in members):

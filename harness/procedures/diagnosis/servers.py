@@ -9,7 +9,7 @@ from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 
 DOWN_AFTER_MS = 60_000
-"""The milliseconds without a message after which a server counts as down. This exceeds an election and a restart."""
+"""The milliseconds without a message after which a server counts as down. An election or a restart takes less."""
 
 LOST_AFTER_MS = 86_400_000
 """The milliseconds (one day) after which an unresponsive server is not expected to recover by itself."""
@@ -59,7 +59,11 @@ class ConfiguredServer:
         return self.report is not None or without_pod or (self.node is not None and not self.node.ready)
 
     def is_lost(self, view: ClusterView) -> bool:
-        """Return whether the server is unlikely to return: it was replaced, lost its Node, or was down for a day."""
+        """Return whether the server is unlikely to return.
+
+        This is the case if another server now runs at its address, its Node was deleted, or it has been down for a
+        day.
+        """
         if self.is_running:
             return False
         deleted = self.node is None and view.knows(Fact.NODES)

@@ -21,8 +21,8 @@ from harness.util.quoting import word
 class JoiningServer:
     """A server that is joining a database.
 
-    ``phase`` is its progress according to the leader, or "" if the leader does not know it. ``status`` is its own
-    report.
+    ``phase`` is its progress according to the leader, or "" if the leader is not adding it. ``status`` is the server's
+    own status, or None if it did not respond.
     """
 
     host: str
@@ -91,8 +91,8 @@ def _address_scheme(address: str) -> str:
 def other_scheme(view: ClusterView, database: Database, scheme: str) -> str:
     """Return the members' protocol (tcp or ssl) if none of them uses ``scheme``, or else "".
 
-    A server keeps the address that its file was created with. In contrast, Kube-OVN makes a new server contact the
-    members with its own protocol (start-db.sh).
+    A server keeps the protocol that its database file was created with. However, Kube-OVN's start-db.sh makes a new
+    server contact the members with the currently configured protocol, so it cannot join if the two differ.
     """
     theirs = [_address_scheme(entry.address) for entry in health.members(view, database)]
     return theirs[0] if theirs and scheme not in theirs and {scheme, *theirs} <= {"tcp", "ssl"} else ""
@@ -122,7 +122,11 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
 
 
 def is_stuck(view: ClusterView, database: Database, joiner: JoiningServer) -> bool:
-    """Return whether waiting will not help, because there is a leader and it is not adding the server, or cannot."""
+    """Return whether waiting will not help the server ``joiner`` to join.
+
+    This is the case if there is a leader, and either the leader is not adding the server or the server's file belongs
+    to another cluster.
+    """
     is_foreign = joiner.status is not None and health.is_foreign(view, database, joiner.status)
     return view.leader(database) is not None and (is_foreign or not joiner.phase)
 
@@ -137,10 +141,12 @@ class OrphanedMember:
 
 
 def find_orphaned_members(view: ClusterView) -> tuple[tuple[OrphanedMember, ...], tuple[Node, ...]]:
-    """Return the members without a node, and the nodes that run an ovn-central pod without being members.
+    """Return the members whose address belongs to no node, and the non-member nodes with a NotReady ovn-central pod.
 
-    If the input does not list all nodes, a member's node may simply be missing from it. Members without a node are then
-    reported only if the second list is not empty.
+    Together, the two suggest that a node's address has changed.
+
+    If the input does not list all nodes, a member's node may simply be missing from the input. Without a non-member
+    node as further evidence, both results are then empty.
     """
     by_host: dict[str, list[tuple[str, str]]] = {}
     for database in DATABASES:
@@ -178,10 +184,10 @@ def find_failed_joins(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
 
 
 def non_member_nodes(view: ClusterView) -> tuple[Node, ...]:
-    """Return the nodes of :func:`find_failed_joins`, plus non-members in NODE_IPS that have a Ready pod but no known
-    status.
+    """Return the nodes in NODE_IPS that run ovn-central outside the responding cluster.
 
-    A Ready pod implies that its servers are members of some cluster.
+    These are the nodes from :func:`find_failed_joins`, and the non-members that have a Ready pod but no known status.
+    A pod is Ready only if its servers are members, so these servers must belong to another cluster.
     """
     queried = {node for database in DATABASES for node, _ in view.statuses(database)}
     return tuple(
@@ -218,9 +224,9 @@ def _has_failed_to_join(view: ClusterView, node: Node, pod: Pod) -> bool:
 def suspect_databases(view: ClusterView, files: Files) -> tuple[Database, ...]:
     """Return the databases whose responding servers may form a new cluster that was bootstrapped on an empty disk.
 
-    This is suspected if at least as many servers are outside the responding cluster as inside it. Only the database
-    files can confirm it. Nodes whose ``files`` were read are not counted: either they have no data, or the LAST-COPY
-    condition compares their files.
+    A database is returned if at least as many ovn-central nodes are outside the responding cluster as inside it. Only
+    the database files can confirm the suspicion. A node is not counted if its entry in ``files`` was read, because it
+    then either has no data or is checked by the LAST-COPY condition.
     """
     suspect = []
     for database in DATABASES:
@@ -247,15 +253,16 @@ def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) ->
 def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
     """Return the nodes that should be members of ``database`` but are not.
 
-    These are the nodes outside both databases, and the members of the other database with no known status for this one.
+    These include the nodes that are in neither database, and the members of the other database that have no known
+    status for this one.
     """
     inside = health.member_hosts(view, database)
     queried = {node for node, _ in view.statuses(database)}
     joining = {joiner.host for joiner in find_joining_servers(view, database)}
     elsewhere = health.all_member_hosts(view) - {*inside, *joining}
     partial_members = [node for node in view.nodes if node.address in elsewhere and node.name not in queried]
-    # A node with a new address may have been a member of another cluster under an old address that is still in
-    # NODE_IPS.
+    # NODE_IPS may list an address that no node has and that is not a member. That can be the old address of a node
+    # whose address has changed, and whose files belong to another cluster.
     left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
     moved = [node for node in _unready_non_members(view) if node.address not in view.node_ips][: len(left)]
     return (*non_member_nodes(view), *partial_members, *moved)

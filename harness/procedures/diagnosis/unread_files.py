@@ -19,8 +19,8 @@ def check_readable(
 ) -> list[Check]:
     """Return a refusal if the files of ``databases`` on ``node`` could not be read.
 
-    The advice offers ``ovnswap apply COMMAND --gone NODE`` as a way to give up the data in these files. By default,
-    ``command`` is a ``recover`` that keeps the data of the running cluster.
+    The suggested fix includes ``ovnswap apply COMMAND --gone NODE``, which gives up the data in these files.
+    ``command`` supplies COMMAND. By default, it is a ``recover`` that keeps the data of the running cluster.
     """
     problems = unread_files(view, files.get(node.name), databases)
     if not problems:

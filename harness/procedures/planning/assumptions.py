@@ -113,7 +113,8 @@ def _check_client(view: ClusterView, workload: Workload) -> Iterator[Check]:
         return
     where = f"{word(workload.ref)} -n {word(view.namespace)}"
     if "OVN_DB_IPS" in settings.referenced_variables:
-        # A Deployment writes, so it must list the leader. A DaemonSet's pods can read from any member.
+        # A client Deployment writes to the databases, so it must list the leader. A DaemonSet's pods can read from any
+        # member, so a warning is enough.
         verdict = REFUSED if workload.kind == "Deployment" else WARN
         seen, why = f"{workload.ref} takes OVN_DB_IPS from valueFrom", "the plan only updates literal values"
         todo = f"kubectl set env {where} {word('OVN_DB_IPS=' + ','.join(view.node_ips))}"

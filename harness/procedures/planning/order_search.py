@@ -1,7 +1,8 @@
 """Find the best order of commands for a membership change by searching a small model of Kubernetes and Raft.
 
 The model tracks the members of nb and sb, each node's pod and its NODE_IPS, the labels, the replica count, the rollout
-pause, and the addresses that the write clients list. Nondeterministic choices are resolved to the worst case.
+pause, and the addresses in OVN_DB_IPS of the write clients (such as kube-ovn-controller). If Kubernetes can choose
+between several outcomes, the model assumes the worst one.
 
 Backups, status checks, file cleanup and ovn-controller's addresses are omitted, because they are the same in every
 order. Leaders are omitted too, because a server transfers leadership before it is stopped.
@@ -31,13 +32,21 @@ class CommandKind(IntEnum):
     """The kinds of commands in the model.
 
     If two command sequences cost the same, the search prefers the one whose early commands are declared first here.
+
+    KICK_NB and KICK_SB remove a member. UNLABEL and LABEL change a node's label, and SCALE sets the replica count.
+    KEEP makes the rollout delete a departing member's pod last. HOLD pauses the rollout, ROLL lets it replace one pod,
+    and RELEASE resumes it. LIST sets NODE_IPS, and TELL sets OVN_DB_IPS of the write clients.
     """
 
     KICK_NB, KICK_SB, UNLABEL, LABEL, SCALE, KEEP, HOLD, LIST, TELL, ROLL, RELEASE = range(11)
 
 
 class ModelCommand(NamedTuple):
-    """A command in the model. Depending on its kind, ``what`` is a node index, a replica count or an address mask."""
+    """A command in the model, with the kind ``verb`` and the argument ``what``.
+
+    The argument is a replica count for SCALE, and a bitmask of nodes for LIST and TELL. For the other commands that
+    take an argument, it is a node index.
+    """
 
     verb: CommandKind
     what: int = 0
@@ -49,8 +58,8 @@ class OrderCost(NamedTuple):
     Attributes:
         without: Seconds without quorum.
         exposed: Seconds during which one more failure would lose quorum.
-        early: Kicks in a removal that come before a restart. Penalizing them yields the same order for all cluster
-            sizes, which is easier to review.
+        early: For a removal, the number of kicks that come before a pod restart. Penalizing them yields the same order
+          for all cluster sizes, which is easier to review.
         restarts: The number of pod restarts.
         commands: The number of commands.
     """
@@ -69,7 +78,10 @@ class ModelState(NamedTuple):
     """A state of the model. Sets of nodes are represented as bitmasks.
 
     Attributes:
-        pods: The NODE_IPS of the pod on each node, or 0 if the node has no pod.
+        nb: The bitmask of the members of nb.
+        sb: The bitmask of the members of sb.
+        pods: For each node, the bitmask of the NODE_IPS of its pod, or 0 if the node has no pod.
+        labels: The bitmask of the nodes that have the ovn-central label.
         listed: The NODE_IPS of the Deployment.
         made: The NODE_IPS that new pods get. While the rollout is paused, this can be the previous value.
         held: Whether the rollout is paused.
@@ -116,18 +128,19 @@ class ModelStep(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class OrderSearch:
-    """A search problem: get from the state ``initial_state`` to the members ``target_members`` while the nodes in
-    ``dead_nodes`` are down.
+    """A search problem: get from ``initial_state`` to a cluster whose members are ``target_members``.
+
+    Sets of nodes are represented as bitmasks.
 
     Attributes:
+        dead_nodes: The nodes that stay down throughout the change.
         has_deletion_cost: Whether Kubernetes honors pod deletion costs.
         leader_deletes_database: Whether a leader deletes its database if it has fewer members than NODE_IPS has
-        addresses. guarded_commands_only: Whether to allow only the commands that ovnswap's own steps would run.
-        Otherwise the documented
-            commands are allowed
-          too.
+          addresses.
+        guarded_commands_only: Whether to allow only the commands that ovnswap's own steps would run. Otherwise, the
+          commands of the Kube-OVN documentation are allowed too.
         earlier_node_ips: The NODE_IPS values of existing pods that ``rollout undo`` could restore.
-        first_nodes: Each NODE_IPS value in use, paired with its first node.
+        first_nodes: Each NODE_IPS value in use, paired with the index of its first node.
     """
 
     initial_state: ModelState
@@ -210,17 +223,18 @@ class OrderSearch:
         return kicks if kicks and (state.nb ^ state.sb) & ~self.target_members else candidates
 
     def _is_allowed(self, state: ModelState, command: ModelCommand) -> bool:
-        """Return whether ovnswap's own procedure may run the command now. It pauses the rollout first, resumes it
-        last.
+        """Return whether ovnswap's own procedure may run ``command`` in ``state``.
+
+        That procedure keeps the rollout paused while it changes ovn-central, and resumes it only at the end.
         """
         if not state.held and command.verb not in (CommandKind.HOLD, CommandKind.TELL):
             return False
         live, ready, both = self.find_live(state), self.find_ready(state), state.nb & state.sb
         bit = 1 << command.what if command.verb not in (CommandKind.LIST, CommandKind.TELL) else 0
         are_others_running = not (state.nb | state.sb) & ~live & ~bit  # All other members are running.
-        not_joined = (
-            self.target_members & ~both
-        )  # Wait for the new node first, so that the members are unchanged if it never joins.
+        # A new node must join before a live member is kicked or restarted. If it never joins, the members are
+        # unchanged.
+        not_joined = self.target_members & ~both
         match command.verb:
             case CommandKind.KICK_NB | CommandKind.KICK_SB:
                 remaining = (state.nb if command.verb is CommandKind.KICK_NB else state.sb) & ~bit
@@ -293,7 +307,10 @@ class OrderSearch:
                 yield self._apply_command(ModelCommand(verb, node), state, labels=state.labels ^ bit)
 
     def _list_scalings(self, state: ModelState) -> Iterator[ModelStep]:
-        """Yield the possible scale commands. A member's pod may be deleted only if a pending pod takes its node."""
+        """Yield the possible scale commands.
+
+        A scale-down may delete a member's pod only if a Pending pod can then take its place on that node.
+        """
         involved = self.target_members | state.nb | state.sb | sum(1 << node for node in self.nodes if state.pods[node])
         for replicas in sorted({self.target_members.bit_count(), involved.bit_count()} - {state.replicas}):
             pods, template, cost = list(state.pods), state.made, OrderCost()
@@ -330,7 +347,7 @@ class OrderSearch:
         """Return the nodes whose pod a scale-down may delete, most likely first. -1 stands for an unscheduled pod.
 
         The largest ReplicaSet shrinks, or the older one in a tie. Within it, unscheduled pods are deleted first,
-        followed by NotReady pods.
+        followed by NotReady pods. ``waiting`` is the number of unscheduled pods.
         """
         sizes = {env: pods.count(env) + waiting * (env == state.made) for env in {state.made, *pods} - {0}}
         victims = []
@@ -354,7 +371,8 @@ class OrderSearch:
                 ModelCommand(CommandKind.KEEP, (ready & ~self.target_members).bit_length() - 1), state, kept=True
             )
             for node in self.nodes:
-                # Restart pods until the kept pod has been Ready the longest.
+                # Without deletion costs, the pod that has been Ready the longest is deleted last. To keep a pod for
+                # last, the pods of the remaining members must therefore be restarted.
                 if ready & self.target_members & 1 << node and not self.has_deletion_cost:
                     restart = self._compute_cost(state, RESTART, down=1 << node).plus(OrderCost(restarts=1))
                     kept = kept._replace(cost=kept.cost.plus(restart))
@@ -411,7 +429,7 @@ class OrderSearch:
         The cost includes the servers' startup time, unless ``waited`` means that the caller already counts it.
         """
         pods, cost = list(state.pods), OrderCost()
-        # The pods can be scheduled onto a dead node, so assume that they are.
+        # The scheduler may pick a dead node. That is the worst case, so fill the dead nodes first.
         for node in sorted(self.nodes, key=lambda node: not self.dead_nodes >> node & 1):
             if state.labels >> node & 1 and not pods[node] and sum(map(bool, pods)) < state.replicas:
                 pods[node] = state.made

@@ -35,6 +35,7 @@ from harness.procedures.planning.order_search import (
 from harness.procedures.steps import Step
 
 STALE_MEMBER_SUFFIX = "'"
+"""The suffix that distinguishes a stale member from the live server at the same address in the model."""
 NODE_COMMANDS = (
     CommandKind.KICK_NB,
     CommandKind.KICK_SB,
@@ -47,7 +48,8 @@ NODE_COMMANDS = (
 BRAKE = 30
 """The minReadySeconds value during a controlled rollout.
 
-It leaves time for the pause to take effect, and is far below the progress deadline of 600 s.
+It leaves enough time to pause the rollout before the next pod is deleted. It is also far below the Deployment's
+progress deadline of 600 s.
 """
 
 
@@ -69,14 +71,18 @@ class ChosenOrder:
 def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     """Search for the best sequence of commands that leaves exactly the addresses ``after`` as members."""
     hosts, first, lists = build_initial_state(view, after)
-    returning = {*nb_leader.blocked_hosts(view)} & {*after}  # The plan waits for these first.
+    # These members are down only until the leadership of nb moves. The plan waits for them first, so they count as
+    # live.
+    returning = {*nb_leader.blocked_hosts(view)} & {*after}
     down = [host for host in hosts if host not in returning and _is_down(view, host)]
     has_deletion_cost = rollout_order.has_deletion_cost(view)
     deletes = plan_checks.check_version(view, kick_first=True)[0].verdict != preflight.OK
     both = first.nb & first.sb
     first_nodes = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
     earlier = frozenset(env for env, node in first_nodes if both >> node & 1 and not env >> len(hosts) + 1)
-    is_single_member = (first.nb | first.sb).bit_count() < 2  # A single member's pod could not be kept for last twice.
+    # With a single member, do not require that NODE_IPS changes before the kick. That order would have to keep the
+    # member's pod for last in two rollouts, which is not possible.
+    is_single_member = (first.nb | first.sb).bit_count() < 2
     for deletes_database in dict.fromkeys((deletes and not is_single_member, False)):
         change = OrderSearch(
             first,
@@ -118,8 +124,9 @@ def build_initial_state(
     def encode_node_ips(owner: Workload | Pod) -> int:
         """Encode the NODE_IPS of a workload or pod as a bitmask of hosts.
 
-        One extra bit is set if it has the final addresses in another order. A second marks other differences from the
-        Deployment's template.
+        The bit after the hosts is set if the value has the final addresses in another order. The next bit is set if a
+        pod differs from the Deployment's template in some other way. Either difference makes a rollout replace the
+        pod.
         """
         is_reordered = {*_read_node_ips(owner)} == {*after} and owner.env.get("NODE_IPS") != join_list(after)
         has_other_changes = any(
@@ -162,7 +169,7 @@ def _read_node_ips(owner: Workload | Pod) -> tuple[str, ...]:
 
 
 def _mark_stale_members(hosts: Sequence[str]) -> list[str]:
-    """Return ``hosts`` with a suffix on each repeated address, so that stale members become hosts without a pod."""
+    """Return ``hosts`` with a suffix on each repeated address, so that a stale member is a separate model node."""
     return [host + STALE_MEMBER_SUFFIX * hosts[:number].count(host) for number, host in enumerate(hosts)]
 
 
@@ -205,7 +212,7 @@ class StepBuilder:
     def build(self) -> list[Step]:
         state = self._change.initial_state
         for command, next_state, _ in self._chosen.order.steps:
-            # Only these steps may be repeated.
+            # Add each step only once, except for the kinds of steps that are needed repeatedly.
             repeatable = steps.SetEnv if command.verb is CommandKind.LIST else steps.KeepTogether
             for step in (
                 *self._release_kicked_nodes(command, state),
@@ -280,7 +287,8 @@ class StepBuilder:
     def _build_kick_steps(self, database: Database, node: int) -> Iterator[Step]:
         if any(isinstance(step, steps.SetEnv) for step in self._steps):
             yield steps.ConfirmAddresses(self._listed)
-        # The DaemonSet pods list none of the remaining members.
+        # If NODE_IPS has none of the final addresses, the DaemonSet pods know none of the remaining members. Update
+        # them before the kick, or they would lose their connection to sb.
         if self._after and not {*self._after} & {*self._view.node_ips}:
             update_types = (steps.SetEnv, steps.RestartOutdated)
             yield from (

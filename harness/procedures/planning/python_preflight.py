@@ -1,7 +1,8 @@
 """Preflight checks for the plans of Python procedures.
 
-The plan of ovnswap's own (guarded) procedure for the same request serves as the reference. Its checks of the cluster
-apply to the user's plan unchanged. The checks that depend on the order of the steps are repeated on the user's steps.
+The reference plan is the plan of ovnswap's own (guarded) procedure for the same request. Its checks of the cluster's
+state also apply to the user's plan. The checks that depend on the order of the steps are run again on the user's
+steps.
 """
 
 from __future__ import annotations

@@ -23,10 +23,11 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
 
 
 def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
-    """Return the effect of ``plan``: what it removes and restores, and the final labels, replicas and addresses.
+    """Return a summary of the effect of ``plan``, for comparison with another plan.
 
-    Comparing these summaries detects a saved plan that was partly applied, because a newly built plan then has less
-    left to remove.
+    It contains the servers that the plan removes, the backups that it restores, and the final labels, replicas and
+    addresses. The comparison detects a saved plan that was partly applied, because a newly built plan then has fewer
+    servers left to remove.
     """
     changed = {
         tuple(getattr(step, name, None) for name in ("database", "address", "digest"))

@@ -35,8 +35,8 @@ def validate_plan(
 ) -> Plan:
     """Return a copy of ``plan`` with the cluster's blocking findings added to its checks.
 
-    A specific finding replaces any general refusal that it explains. The quorum forecast is checked last, and only if
-    nothing else blocks the plan.
+    If a specific finding explains one of the plan's general refusals, such as "a member does not respond", it replaces
+    that refusal. The quorum forecast is checked last, and only if nothing else blocks the plan.
 
     Args:
         files: Contents of the database directories, by node, if they were inspected.

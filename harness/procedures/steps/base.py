@@ -1,5 +1,4 @@
-"""The base class for steps. A step is one operator action with its commands, precondition, completion check and
-rollback.
+"""The base class for steps. A step is one operator action, with its commands, checks and rollback.
 
 Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
 cluster. Only :meth:`Step.act` and :meth:`Step.tend` access the cluster.
@@ -27,7 +26,8 @@ STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
 class Problem:
     """The reason why a step must not run now.
 
-    ``seen`` is the problem, ``why`` its significance and ``todo`` the fix. ``fatal`` means that waiting will not help.
+    ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix. ``fatal`` means that waiting
+    will not help.
     """
 
     seen: str
@@ -51,7 +51,11 @@ class PlanPhase(Enum):
 
 
 ResourceAccess = tuple[frozenset[str], frozenset[str]]
-"""The resources that a step reads and writes: parts of the cluster, and observations that later steps rely on."""
+"""The names of the resources that a step reads, and of those that it writes.
+
+A resource is a part of the cluster, such as ``raft nb`` or ``pods ovn-central``. It can also be a fact that one step
+verifies and later steps rely on, such as ``rollout over`` (the rollout has finished).
+"""
 
 
 class _ShellQuoted:
@@ -89,7 +93,9 @@ class Step:
     done: ClassVar[str] = ""
     """The condition that an operator must verify before the next step."""
     loads: ClassVar[bool] = False
-    """Whether a server loads or receives an entire database during the step. A large database can exceed ``deadline``.
+    """Whether a server loads or receives an entire database during the step.
+
+    The runner then extends ``deadline`` according to the size of the database.
     """
     unseen: ClassVar[bool] = False
     """Whether the step's completion cannot be detected from a cluster view."""
@@ -106,11 +112,12 @@ class Step:
     changed: ClassVar[str] = "PLAN-CHANGED"
     """The rule that ``ovnswap lint`` reports if the step was removed from an exported plan or moved within it."""
     reads: ClassVar[tuple[str, ...] | None] = None
-    """The parts of the cluster that the step depends on.
+    """The resources that the step depends on (see :data:`ResourceAccess`), as text templates.
 
     None means that they are unknown, so no step that changes the cluster may be swapped with this one.
     """
     writes: ClassVar[tuple[str, ...]] = ()
+    """The resources that the step changes or verifies, in the same form as :attr:`reads`."""
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -160,8 +167,9 @@ class Step:
         return False
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-        """Return whether the step would change nothing. ``files`` returns a node's files, which the view does not
-        contain.
+        """Return whether the step would change nothing.
+
+        The function ``files`` returns a node's database files, which the view does not contain.
         """
         return self.read_only or self.satisfied(view)
 
@@ -174,7 +182,7 @@ class Step:
         return None
 
     def accepted(self, reply: Reply, todo: str, why: str = "") -> Reply:
-        """Return ``reply`` if the command succeeded, and raise :class:`StepFailed` otherwise."""
+        """Return ``reply`` if the command succeeded. Otherwise, raise :class:`StepFailed` with the fix ``todo``."""
         if not reply.ok:
             raise StepFailed(f"{self.title}: {reply.text}", why=why, todo=todo)
         return reply
@@ -186,7 +194,8 @@ class Step:
     def tend(self, executor: Executor, view: ClusterView) -> None:
         """Perform any action that is needed while the step is waiting.
 
-        The runner calls this at each poll, so an action that had no effect is tried again. An exception ends the wait.
+        The runner calls this each time that it checks for completion, so an action that had no effect is tried again.
+        An exception ends the wait.
         """
 
     def impact(self, forecast: Forecast) -> Impact:

@@ -50,11 +50,11 @@ class RestartOutdated(Goal):
         return f"restart {self.workload} {f'{self.at_once} at a time' if self.at_once > 1 else 'one by one'}"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """Return a command that waits for the rolling update if all nodes are up, or else commands that delete the
-        pods.
+        """Return the commands that restart the outdated pods.
 
-        A rollout cannot finish while a node is down. With ``maxUnavailable: 1`` it does not even start (Kubernetes,
-        pkg/controller/daemon/update.go).
+        If the DaemonSet uses rolling updates and all nodes are up, the only command waits for the rollout. Otherwise,
+        the commands delete the pods, because a rollout cannot finish while a node is down. With ``maxUnavailable: 1``,
+        it does not even start (Kubernetes, pkg/controller/daemon/update.go).
         """
         workload, where = view.workload(self.workload), f"-n {word(view.namespace)}"
         status = f"kubectl rollout status {word(f'daemonset/{self.workload}')} {where}"
@@ -92,6 +92,7 @@ class RestartOutdated(Goal):
         )
 
     def seconds(self, view: ClusterView, workload: Workload) -> float:
+        """Return the estimated time to restart all pods of the DaemonSet ``workload``, in seconds."""
         at_once = self.at_once
         if view.knows(Fact.CLIENTS) and workload.strategy == "RollingUpdate" and not _has_node_down(view):
             at_once = max(workload.max_surge, workload.max_unavailable, 1)
@@ -136,9 +137,10 @@ class RestartOutdated(Goal):
         """
 
         def progress() -> tuple[int, int]:
-            """Return the number of replaceable outdated pods, and the number of updated pods in the workload's status.
+            """Return the number of outdated pods left to replace, and the workload's count of updated pods.
 
-            In a large cluster, only the status shows progress.
+            The first number is 0 if a node is down. The second is needed because, in a large cluster, the view has
+            only cached DaemonSet pods.
             """
             workload = (view := executor.view()).workload(self.workload)
             old = 0 if _has_node_down(view) else len(_find_outdated(view, self.workload))

@@ -30,7 +30,10 @@ def on_node(node: str, address: str, command: str) -> str:
 
 
 def set_aside(directory: str, *databases: Database) -> str:
-    """Return a command that renames any existing files and saved Raft headers of ``databases`` in ``directory``."""
+    """Return a command that renames the files of ``databases`` in ``directory``, so that servers start without them.
+
+    This includes the saved Raft headers (``.hdr``), which would restore the old server IDs.
+    """
     names = " ".join(name for database in databases for name in (database.file, database.header))
     return f"cd {directory} && for f in {names}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
 
@@ -127,9 +130,9 @@ def run_via_plugin(view: ClusterView, database: Database, verb: str) -> str:
 def copy_database_out(view: ClusterView, pod: str, database: Database, path: str) -> str:
     """Return a command that writes a standalone copy of the database in ``pod`` to the local file ``path``.
 
-    The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB of
-    ``ephemeral-storage`` (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0). The command requires free space of
-    twice the database's size, so that the copy leaves as much space as it uses.
+    The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB
+    of ``ephemeral-storage`` (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0). The command fails unless the free
+    space is twice the database's size, so that the copy cannot fill the disk.
     """
     lacks_space = f'[ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$(du -k {database.file} | cut -f 1)" ]'
     copy = f"cd /etc/ovn; if {lacks_space}; then echo no room for a copy; exit 1; fi >&2; "
@@ -160,7 +163,8 @@ def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod])
     commands = []
     is_version_unknown = not rollout_order.has_deletion_cost(view) and rollout_order.may_have_deletion_cost(view)
     if rollout_order.may_have_deletion_cost(view):
-        if not view.knows(Fact.READY_SINCE):  # The input is a table, which also omits any existing annotations.
+        # The input is a table of pods, which does not show annotations, so clear any existing deletion costs.
+        if not view.knows(Fact.READY_SINCE):
             pods = f"kubectl annotate pod -n {word(view.namespace)} -l app={CENTRAL}"
             commands.append(f"{pods} {rollout_order.DELETION_COST}-")
         commands.append(_set_deletion_cost(view, kept_pod.name, rollout_order.cost_to_keep(view, kept_pod)))
@@ -207,7 +211,8 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
     if new_node and node is not None:
         return (*commands, f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}")
     victim_node = view.node(victim.node) if victim is not None and victim.node is not None else None
-    # A pod on a node that is down never finishes terminating, so that case is handled separately.
+    # Wait for the new pod, unless the old pod's node is down. That pod never finishes terminating, so the other branch
+    # waits for a fixed time.
     if victim is None or victim.node is None or (victim_node is not None and victim_node.ready):
         where = f"-n {word(view.namespace)}"
         status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
@@ -223,7 +228,7 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
 
 
 def _transfer_from_unlisted(view: ClusterView) -> str:
-    """Return a command that moves the leadership of nb away from the member that new pods do not list.
+    """Return a command that moves the leadership of nb away from a member that is no longer in NODE_IPS.
 
     Return "" if there is no such member, or if pods can start without the leader (:mod:`harness.cluster.nb_leader`).
     """
@@ -235,8 +240,9 @@ def _transfer_from_unlisted(view: ClusterView) -> str:
 def _wait_until_ready(view: ClusterView, node: Node, meanwhile: str = "") -> str:
     """Return a command that waits for a Ready ovn-central pod on ``node``, even if the pod does not exist yet.
 
-    ``kubectl wait`` only watches the pods that exist when it starts, so it is repeated well within minReadySeconds.
-    ``meanwhile`` is a command to run after each unsuccessful attempt.
+    ``kubectl wait`` only watches the pods that exist when it starts, so the command repeats it. The timeout is short,
+    so that a Ready pod is noticed well before minReadySeconds ends. ``meanwhile`` is a command to run after each
+    unsuccessful attempt.
     """
     where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector spec.nodeName={word(node.name)}"
     retry = f"{meanwhile}; sleep 3" if meanwhile else "sleep 3"

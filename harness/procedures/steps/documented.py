@@ -324,8 +324,9 @@ class SetEnv(Step):
         return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
 
     def touches(self) -> ResourceAccess:
-        """Return the resources that the step reads and writes. Changing ovn-central restarts members unless it is
-        paused.
+        """Return the resources that the step reads and writes.
+
+        A change to ovn-central also affects Raft, because it restarts the members unless the rollout is paused.
         """
         written = frozenset({f"env {self.workload}", f"pods {self.workload}"})
         if self.workload != CENTRAL:

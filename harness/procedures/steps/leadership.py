@@ -24,9 +24,7 @@ Removing a pod can take a minute (docs/internals/facts.md).
 
 
 def check_restart_keeps_quorum(view: ClusterView, host: str) -> Problem | None:
-    """Return a problem if restarting the member on ``host`` would lose quorum. Return None otherwise, or for a
-    non-member.
-    """
+    """Return a problem if restarting the member on ``host`` would lose quorum, or else None."""
     for database in DATABASES:
         hosts = health.member_hosts(view, database)
         alive, quorum = len((health.live_hosts(view, database) - {host}).intersection(hosts)), majority(len(hosts))
@@ -54,16 +52,19 @@ def find_leader_hosts(view: ClusterView) -> dict[Database, str]:
 
 
 def are_leaders_split(hosts: Collection[str], isolated_hosts: tuple[str, ...]) -> bool:
-    """Return whether the two hosts in ``isolated_hosts`` lead one database each.
+    """Return whether the two hosts in ``isolated_hosts`` lead one database each. ``hosts`` are the leaders' hosts.
 
-    No pod's NODE_IPS lists both hosts, so no ovn-northd can reach both leaders and changes in nb do not propagate to
-    sb.
+    ``isolated_hosts`` is a pair of hosts that no pod lists together in its NODE_IPS. If each of them leads one
+    database, no ovn-northd can reach both leaders, and changes in nb do not propagate to sb.
     """
     return len(isolated_hosts) == 2 and set(hosts) == set(isolated_hosts)
 
 
 def request_transfer(executor: Executor, view: ClusterView, database: Database) -> None:
-    """Ask the leader of ``database`` to transfer leadership. A lost response is ignored, because callers poll."""
+    """Ask the leader of ``database`` to transfer leadership.
+
+    A lost response is ignored, because callers check the result and try again.
+    """
     if (leader := view.leader(database)) is not None:
         with suppress(Inconclusive):
             executor.move_leadership(database, leader[0])
@@ -74,9 +75,12 @@ def transfer_leadership_away(
 ) -> None:
     """Transfer leadership away from the server on ``node`` before it stops.
 
-    OVSDB chooses the new leader, so repeat until the result is acceptable: the two hosts in ``isolated_hosts`` do not
-    lead one database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because
-    stopping a server that is still the leader only delays writes by one election timeout.
+    OVSDB chooses the new leader, so repeat the transfer until two further conditions hold. The two hosts in
+    ``isolated_hosts`` must not lead one database each (see :func:`are_leaders_split`), and the next pod must have the
+    leader of nb in its NODE_IPS.
+
+    A timeout is ignored, because stopping a server that is still the leader only delays writes by one election
+    timeout.
     """
     alternating = cycle(isolated_hosts)  # Alternate, because the same server could regain leadership repeatedly.
 
@@ -104,10 +108,11 @@ def transfer_leadership_away(
 
 @dataclass(frozen=True)
 class KeepTogether(Goal):
-    """Ensure that the old node and the new node do not lead one database each.
+    """Ensure that the old node (``leaver``) and the new node (``newcomer``) do not lead one database each.
 
-    During a replacement, no pod's NODE_IPS lists both nodes. No ovn-northd could then reach both leaders, and changes
-    in nb would not propagate to sb. In that case, the new node transfers its leadership.
+    During a replacement, no pod's NODE_IPS lists both nodes. If each led one database, no ovn-northd could reach both
+    leaders, and changes in nb would not propagate to sb. In that case, the new node transfers its leadership. Both
+    fields are addresses.
     """
 
     leaver: str

@@ -299,10 +299,10 @@ WATCH_SECONDS = 30.0
 
 @dataclass(frozen=True)
 class KickSilent(Step):
-    """Find the leader, and kick each member that it has not heard from for :data:`UNRESPONSIVE_AFTER_TIMEOUTS` election
-    timeouts.
+    """Kick each member that the leader has not heard from recently, as a careless script would.
 
-    Do nothing if no such member appears within :data:`WATCH_SECONDS` seconds.
+    The limit is :data:`UNRESPONSIVE_AFTER_TIMEOUTS` election timeouts. Do nothing if no member reaches it within
+    :data:`WATCH_SECONDS` seconds.
     """
 
     database: Database

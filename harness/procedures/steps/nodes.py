@@ -22,7 +22,7 @@ BOOT_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for an unresponsive node before leaving its files in place."""
 
 PROPAGATION_DELAY = 10.0
-"""The time, in seconds on the executor's clock, until the effect of another client's command is visible."""
+"""The time, in seconds on the executor's clock, to allow for changes by other tools to become visible."""
 
 
 def is_node_ready(view: ClusterView, name: str) -> bool:
@@ -39,8 +39,9 @@ def find_possible_memberships(view: ClusterView, host: str) -> list[str]:
 class ClearFiles(Step):
     """Rename the database files and the saved Raft headers on a node that is not a member of either database.
 
-    Nothing is deleted, so a mistake can be undone. An operator who runs the commands manually has no check that the
-    leader has all the data in these files.
+    The files are renamed instead of deleted, so that a mistake can be undone. This matters for an operator who runs
+    the commands manually, because only the automated step first checks that the leader has all the data in these
+    files.
 
     The step waits two minutes for an unresponsive node, which may be booting. It then skips the node, and reports that
     the files must be cleared before the node is labeled again.

@@ -66,7 +66,7 @@ LABELS_RESOURCE = "labels"
 
 
 def explain_swappable(first_step: Step, other: Step) -> str:
-    """Return the reason why two adjacent steps can be swapped, or "" if they cannot."""
+    """Return the reason why swapping two adjacent steps does not change the result, or "" if it may change it."""
     both_read_only = first_step.read_only and other.read_only
     touched, others = first_step.touches(), other.touches()
     if touched is None or others is None:

@@ -108,8 +108,9 @@ class Remove(Removal, Goal):
 
     @property
     def safe_point(self) -> bool:  # type: ignore[override]
-        """Whether it is safe to stop after this step. Only the sb kick qualifies: after the nb kick, nb and sb
-        differ.
+        """Whether it is safe to stop after this step.
+
+        This is only true of the kick from sb. After the kick from nb, the two databases have different members.
         """
         return self.database is Database.SB
 
@@ -138,8 +139,8 @@ class Remove(Removal, Goal):
         """Return the hosts whose health is ignored, which always include the old node.
 
         While only one database still lists the old node, also ignore unresponsive or partitioned members. In that
-        state, the old node's pod fails its health check and is restarted, which also stops the server that is still a
-        member. Waiting for the other members could therefore lose quorum.
+        state, the old node's pod fails its health check and is restarted, which also stops its server in the other
+        database. Waiting for the unresponsive members could therefore lose quorum.
         """
         is_listed = [self.address in health.member_hosts(view, database) for database in DATABASES]
         unresponsive = {*health.member_hosts(view, self.database)} - health.live_hosts(view, self.database)
@@ -166,8 +167,8 @@ class Remove(Removal, Goal):
         if leader is None or entry is None:
             return Reply(0, "already removed")
         if self.database is Database.NB and find_leader_hosts(view).get(Database.SB) == self.address:
-            # Once this server has left nb, no ovn-northd reaches both leaders. Without a transfer, sb would receive no
-            # updates until the next step, which an operator may start much later.
+            # Once this server has left nb, no ovn-northd can reach both leaders if it still leads sb. Without a
+            # transfer, sb would receive no updates until the next step, which an operator may start much later.
             request_transfer(executor, view, Database.SB)
         try:
             reply = executor.kick(self.database, leader[0], self.full_sid(executor, view, leader[0], entry))
@@ -238,8 +239,8 @@ class AwaitNotReady(Goal):
         if (pod := view.central_pod(self.node)) is None:
             return (f"{lines.list_pods_on(view, self.node)}  # {CONDITION_PREFIX}the pod is NotReady or deleted",)
         where, name = f"-n {word(view.namespace)}", word(pod.name)
-        # Servers that bootstrapped their own cluster keep the pod Ready. Delete it then, because it no longer belongs
-        # here.
+        # The pod stays Ready if its servers have bootstrapped their own cluster. Delete it in that case, because the
+        # node is no longer a member.
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
@@ -250,7 +251,7 @@ class AwaitNotReady(Goal):
 
 @dataclass(frozen=True)
 class AwaitInOrder(Step):
-    """Wait until each database has one leader and all of its servers are caught-up voters.
+    """Wait until both databases are healthy: each has one leader, and all of its servers are caught-up voters.
 
     ``down`` lists the addresses whose health is ignored, such as that of a dead node that is being replaced.
     """
@@ -277,4 +278,5 @@ class AwaitInOrder(Step):
         return nb, f"{sb}  # {CONDITION_PREFIX}{healthy}"
 
     def pending(self, view: ClusterView) -> str | None:
+        """Return the first health problem of nb or sb, or None if both are healthy."""
         return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)

@@ -31,7 +31,11 @@ from harness.util.quoting import clean, word
 
 
 def find_database_with_leader(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
-    """Return the first of ``databases`` that has a leader and needs no recovery. Ignore clusters in ``founded``."""
+    """Return the first of ``databases`` that has a leader and therefore needs no recovery, or None.
+
+    Leaders of the clusters whose IDs are in ``founded`` are ignored. These clusters were bootstrapped on an empty
+    disk.
+    """
     leaders = ((name, view.leader(Database(name))) for name in databases)
     return next((name for name, leader in leaders if leader is not None and leader[1].cluster_id not in founded), None)
 
@@ -183,10 +187,10 @@ class FoundCluster(Step):
 
 @dataclass(frozen=True)
 class SetOldAside(SetAside):
-    """Set aside the files of a member of the lost cluster, while no ovn-central pod runs on its node.
+    """Rename the files of a member of the lost cluster, while no ovn-central pod runs on its node.
 
-    With its old file, the server would keep trying to reach members that no longer exist. ``bootstraps`` means
-    that the node is meant to create an empty database at its next start, so it does not need a leader to join.
+    With its old file, the server would keep trying to reach members that no longer exist. ``bootstraps`` means that
+    the node is meant to create an empty database at its next start, so it does not need to find a leader.
     """
 
     bootstraps: bool = optional_field(default=False)
@@ -208,8 +212,9 @@ class SetOldAside(SetAside):
 class AwaitBootstrap(Goal):
     """Wait until the start script on ``node`` has created an empty ``database``.
 
-    The pod does not become Ready in this step if the other database needs more members for quorum. Some releases even
-    exit directly after they have started both servers, because nb has no leader. A restart therefore ends the wait too.
+    The step cannot wait for a Ready pod, because the other database may need more members for quorum. In some
+    releases, the container even exits right after it has started both servers, because nb has no leader. A container
+    restart therefore also ends the wait.
     """
 
     database: Database
@@ -263,10 +268,10 @@ class ResetAgents(Step):
 
 @dataclass(frozen=True)
 class RestartWriter(DeletePods):
-    """Restart a Deployment that writes Kubernetes state to nb, so that it resynchronizes.
+    """Restart the pods of a write client, such as kube-ovn-controller, so that it resynchronizes with the databases.
 
-    A running kube-ovn-controller checks only for missing pod ports (pkg/controller/inspection.go), and ovn-ic remembers
-    the indexes of the old logs.
+    A running kube-ovn-controller re-creates only missing pod ports (pkg/controller/inspection.go), so other lost rows
+    need a restart. ovn-ic needs one because it remembers the indexes of the old logs.
     """
 
     heading = "restart {0.app}"
@@ -287,7 +292,7 @@ def _read_unchanged_backup(file: str, digest: str) -> BackupFile:
 
 @dataclass(frozen=True)
 class CompareBackup(Step):
-    """Check that the backup has the same installation identity and schema as the database, and report row counts."""
+    """Check that the backup comes from this installation and has the database's schema, and report its row counts."""
 
     database: Database
     file: str
@@ -336,8 +341,8 @@ class CompareBackup(Step):
                 f"restore the old value: {set_identity}; then rerun this "
                 "command",
             )
-        # Use the servers' schema. The schema file that OVN installs has ephemeral columns, which clustered databases
-        # lack.
+        # The suggested conversion must use the running server's schema. The schema file that OVN installs has
+        # ephemeral columns, which clustered databases lack.
         schema, socket = f"ovn-{self.database}.ovsschema", f"unix:/var/run/ovn/ovn{self.database}_db.sock"
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
         get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")

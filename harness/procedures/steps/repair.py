@@ -3,7 +3,7 @@
 Each step selects its targets when it runs, so a server that has recovered by itself is skipped.
 
 Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a database has no file. A saved Raft header
-(``.hdr``) would restore the old server ID, so it is set aside too.
+(``.hdr``) would restore the old server ID, so it is renamed ("set aside") together with the database file.
 """
 
 from __future__ import annotations
@@ -32,10 +32,13 @@ from harness.util.quoting import clean, word
 from harness.util.tagged_text import has_tag
 
 RECOVERY_TIMEOUT = 60.0
-"""The time, in cluster seconds, to wait for unresponsive servers to recover. The kubelet restarts them immediately."""
+"""The time, in seconds on the executor's clock, to wait for unresponsive servers to recover.
+
+It is short because the kubelet restarts crashed servers immediately.
+"""
 
 REMOVAL_TIMEOUT = 60.0
-"""The time, in cluster seconds, to wait for a removal to be committed."""
+"""The time, in seconds on the executor's clock, to wait for a removal to be committed."""
 
 
 def find_healthy_server(view: ClusterView, database: Database, host: str) -> MemberStatus | None:
@@ -68,8 +71,9 @@ def find_stale_entries(view: ClusterView, database: Database, host: str) -> tupl
 def find_allowed_leaders(view: ClusterView, host: str) -> frozenset[str] | None:
     """Return the hosts that may be the leader while ``host`` has no database file, or None if any host may.
 
-    On the first node in NODE_IPS, the start script bootstraps a new cluster unless another listed server leads nb. It
-    also joins sb only through a listed leader. This matters during a membership change, when NODE_IPS omits a member.
+    The restriction applies only to the first node in NODE_IPS. There, the start script bootstraps a new cluster unless
+    another listed server leads nb, and it joins sb only through a listed leader. This matters during a membership
+    change, when NODE_IPS omits a member.
     """
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.address == host and pod.active)
     address_lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
@@ -82,7 +86,7 @@ def check_other_members(
 ) -> Problem | None:
     """Return a problem if the members of ``database`` other than ``host`` are not healthy enough for a change.
 
-    The hosts in ``rejoining_databases`` are also going to rejoin, so their health is ignored.
+    Despite its name, ``rejoining_databases`` lists hosts. They are also going to rejoin, so their health is ignored.
     """
     stale = [StaleMembers(address) for address in (host, *rejoining_databases)]
     problems = [
@@ -123,7 +127,7 @@ def check_removal_keeps_quorum(
 
 def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: tuple[Database, ...]) -> None:
     """Raise :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks, or files that cannot be read."""
-    files = cache(executor.files)  # A file may be newer than the view, so the leader is queried again below.
+    files = cache(executor.files)
     unread = unread_files(view, files(node), databases)
     if any(problem.name in ("", *(database.file for database in databases)) for problem in unread):
         rename = lines.set_aside(word(view.directory), *databases)
@@ -133,6 +137,7 @@ def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases
             todo=f"fix this error, then rerun this command; to discard their data instead, first run on {node}: "
             f"{rename}",
         )
+    # A file that was read after the view can appear to be ahead of the leader, so confirm with a new view.
     if reason_to_keep_files(view, files, node, databases) and (
         seen := reason_to_keep_files(executor.view(), files, node, databases)
     ):
@@ -269,8 +274,8 @@ class RemoveStale(Goal):
 class SetAside(Step):
     """Rename one database's file and its saved Raft header on a node, so that the server starts without them.
 
-    Nothing is deleted, so the data stays readable. A file with rows that the leader lacks is set aside only if
-    ``given_up`` is true.
+    Nothing is deleted, so the data stays readable. The step fails if the file may have rows that the leader lacks,
+    unless ``given_up`` is true, which means that the operator has agreed to discard them.
     """
 
     database: Database
@@ -333,7 +338,8 @@ class SetAside(Step):
         if not self.given_up:
             refuse_last_copy(executor, view, self.node, (self.database,))
         allowed = self._find_allowed_leaders(view)
-        # Make two passes, because a transfer may elect another unlisted server.
+        # Transfer leadership away from any host that this node's start script would not find. Make two passes, because
+        # a transfer may elect another such host.
         for db in self._required_databases * 2 if allowed is not None else ():
             if (leader := executor.view().leader(db)) is not None and host_of(leader[1].address) not in (allowed or ()):
                 transfer_leadership_away(executor, leader[0])
@@ -353,8 +359,8 @@ class SetAside(Step):
 class RestartPod(Step):
     """Delete the ovn-central pod on a node so that its servers restart, after transferring any leadership away.
 
-    The step is skipped if the servers have already recovered. All other members must be healthy, except for those at
-    the addresses in ``following``, which are repaired later.
+    The step is skipped if the servers of ``databases`` on that node have already recovered. All other members must be
+    healthy, except for those at the addresses in ``following``, which are repaired later.
     """
 
     node: str

@@ -15,10 +15,11 @@ EXEC_FAILED = "exec-failed"
 
 
 def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check | None:
-    """Return a finding if exec failed and no leader of that database was queried. Otherwise return None.
+    """Return a finding if ``kubectl exec`` failed for a server and the leader of its database was not reached either.
 
-    The servers that were not queried may then have quorum, so no other diagnosis and no plan is valid. ``lost_nodes``
-    are the names or addresses of nodes that the operator has declared permanently lost.
+    The servers that could not be queried may then have quorum, so no other diagnosis and no plan is valid. Return None
+    otherwise. Failures on ``lost_nodes`` are ignored. These are the names or addresses of nodes that the operator has
+    declared permanently lost.
     """
     failed = _failed_queries(view, lost_nodes)
     if all(

@@ -99,10 +99,10 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
 
 
 class OvsBug(NamedTuple):
-    """A known OVS bug: its description, the commit that fixed it, and the first fixed release of each branch.
+    """A known OVS bug: its description (``words``), the commit that fixed it, and each branch's first fixed release.
 
-    ``images`` holds the first and last Kube-OVN 1.x release whose image may have a fixed OVS version number without the
-    fix.
+    ``images`` is a range of Kube-OVN 1.x releases, as (minor, patch) pairs. Their images may report a fixed OVS
+    version although they lack the fix.
     """
 
     words: str
@@ -132,15 +132,17 @@ OVS_BUGS = (
 )
 """Known bugs from the history of ovsdb/raft.c. The fixed releases come from the tags that contain each commit.
 
-Kube-OVN builds the tip of a branch (dist/images/Dockerfile.base). A branch gets the next version number on the day of a
-release ("Prepare for 3.3.5."), so an image can have that number without the fix.
+Kube-OVN builds the tip of an OVS branch (dist/images/Dockerfile.base). OVS gives a branch the next version number as
+soon as it has made a release ("Prepare for 3.3.5."). An image can therefore report a version without containing all of
+that version's fixes.
 """
 
 
 def is_affected(release: tuple[int, int, int], fault: OvsBug, kube_ovn: str = "") -> bool:
     """Return whether the OVS ``release`` has the bug ``fault``, or may have it in the image of release ``kube_ovn``.
 
-    A branch without a backport is affected if it is older than the first branch that had the fix from the start.
+    If the fix was not backported to the branch of ``release``, the release is affected if its branch is older than the
+    first branch that had the fix from the start.
     """
     branch = next((fixed for fixed in fault.fixed if fixed[:2] == release[:2]), None)
     if release == branch and fault.images[0] <= parse_release(kube_ovn) <= fault.images[1] != (0, 0):

@@ -51,7 +51,8 @@ class LeaderlessReason(Enum):
 class LeaderlessDiagnosis:
     """The diagnosis of a database without a known leader.
 
-    Depending on the reason, ``servers`` contains the servers to query or the missing servers.
+    If the ``reason`` is NOT_ASKED, ``servers`` lists the servers to query next. If it is AWAY or LOST, ``servers``
+    lists the missing servers.
     """
 
     reason: LeaderlessReason
@@ -63,7 +64,8 @@ class LeaderlessDiagnosis:
 def diagnose_leaderless(view: ClusterView, database: Database) -> LeaderlessDiagnosis | None:
     """Diagnose why ``database`` has no known leader. Return None if the leader was queried or no server responds.
 
-    If all queried servers are still joining, the other servers may know a leader.
+    If all queried servers are still joining and other servers were not queried, the reason is NOT_ASKED. The other
+    servers may know a leader.
     """
     pair = view.leader(database)
     servers = configured_servers(view, database)
@@ -283,7 +285,10 @@ def detect_isolated_leader(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _has_missed_heartbeats(server: ConfiguredServer, leader: MemberStatus) -> bool:
-    """Return whether ``server`` and its leader miss heartbeats, which are sent three times per election timer."""
+    """Return whether ``server`` and ``leader`` have lost contact with each other for half an election timeout.
+
+    A leader sends heartbeats three times per election timeout, so at least one heartbeat was missed.
+    """
     late = leader.election_timer / 2
     if server.last_contact_ms is not None and server.last_contact_ms < late:
         return False
@@ -377,10 +382,11 @@ def detect_missing_connection(view: ClusterView, files: Files) -> Iterator[Check
 
 @condition("no-northd", forbids=False)
 def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Warn if no Ready pod lists both leaders in its NODE_IPS, which are the addresses that its ovn-northd uses.
+    """Warn if no ovn-northd can reach both leaders, because no Ready pod lists both of them in its NODE_IPS.
 
-    The check needs the NODE_IPS of every Ready pod, so it is skipped for a table of pods. A table shows neither
-    NODE_IPS nor Ready times, and its pods may predate the Deployment's current value.
+    The check needs the NODE_IPS of every Ready pod, so it is skipped if the input has only the table that
+    ``kubectl get pod`` prints. The Deployment's NODE_IPS is not a substitute, because the pods may have been created
+    with an earlier value.
     """
     if not view.knows(Fact.READY_SINCE):
         return
@@ -393,7 +399,7 @@ def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     hosts = {host for _, host in leaders.values()}
     if any(hosts <= set(listed) for listed in lists):
         return
-    # Transfer away from the leader that fewer pods list.
+    # Suggest a transfer away from the leader that fewer pods list in their NODE_IPS.
     database = min(leaders, key=lambda db: sum(leaders[db][1] in listed for listed in lists))
     node, host = leaders[database]
     command = f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership"

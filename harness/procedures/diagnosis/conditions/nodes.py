@@ -43,7 +43,8 @@ def detect_changed_address(view: ClusterView, files: Files) -> Iterator[Check]:
 def detect_deleted_node_object(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each unresponsive member whose Node object seems to be deleted, because no node has its address.
 
-    The member is not reported if a change of a node's address may explain this.
+    A member is skipped if another node may be the same machine with a new address. :func:`detect_changed_address`
+    reports that case.
     """
     members, non_members = find_orphaned_members(view)
     for member in members[len(non_members) :]:
@@ -125,7 +126,7 @@ def _format_labels(node: Node) -> tuple[str, ...]:
 def detect_member_not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each non-member whose pod cannot start because NODE_IPS lacks its address.
 
-    Other conditions cover members.
+    If the node is a member, other conditions report the problem.
     """
     if not view.knows(Fact.NODE_IPS) or not view.node_ips:
         return

@@ -60,7 +60,10 @@ def detect_last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _unread_copy_finding(view: ClusterView, node: str, databases: tuple[Database, ...]) -> Check:
-    """Return a finding for files that may be the last copy, but that only ``apply`` can read."""
+    """Return a finding for files on ``node`` that may be the only copy of the data, but have not been read.
+
+    Reading them needs a helper pod, which only ``apply`` creates.
+    """
     pair, holder = view.leader(databases[0]), view.node(node)
     assert pair is not None
     assert holder is not None
@@ -77,14 +80,15 @@ def _unread_copy_finding(view: ClusterView, node: str, databases: tuple[Database
 def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy], files: Files) -> Check:
     """Build the LAST-COPY finding, which reports that ``copies`` on ``node`` may have rows that the leader lacks.
 
-    If the leaders' directories were not inspected, also ask for a listing. Their clusters may have been recovered from
-    these copies.
+    If a copy belongs to another Raft cluster, the running cluster may already have been recovered from it. The
+    leader's database directory would show this, so the finding asks for a listing if that directory was not inspected.
     """
     databases = tuple(copy.database for copy in copies)
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    # A new node may have joined one cluster for nb and the other cluster for sb.
+    # A new node may have joined one cluster for nb and another for sb. The node that the advice names as the source of
+    # the running data must not be in a second cluster for either database.
     foreign_nodes = {
         name for db in DATABASES for name, server in view.statuses(db) if health.is_foreign(view, db, server)
     }
@@ -95,7 +99,8 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
     first = "Back up its copy first. " if saved else ""
     todo = f"do not change the files on {node}. {first}To rebuild the databases from that copy: {take}. "
     todo += f"To discard the rows on {node} and keep the data on {other}: {keep}"
-    # A single member that the copy also lists has lost its disk, so its cluster is not the one to prefer.
+    # If the leader is the only member and the copy also lists it, the leader has lost its disk and bootstrapped an
+    # empty cluster. Do not recommend keeping that cluster.
     has_lost_disk = any(
         len(leader.servers) == 1 and host_of(leader.address) in dict(copy.members).values()
         for copy in copies
@@ -170,9 +175,9 @@ def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             forbids_all=True,
         )
     if not by_node:
-        for database in outsiders.suspect_databases(
-            view, files
-        ):  # A server that is stuck leaving must be restarted first.
+        for database in outsiders.suspect_databases(view, files):
+            # Report nothing if every server is leaving or joining. A server that is stuck leaving must be restarted
+            # first.
             if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
                 yield _possible_second_cluster_finding(view, database)
 
@@ -196,7 +201,7 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database) -> C
     if commands and any(pod.ready for pod in pods):
         todo = "do not delete any database files, and add the output of these commands to the input"
         commands = tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
-    # The files on these nodes cannot be read.
+    # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
     if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
         todo = (
@@ -274,7 +279,10 @@ def detect_member_of_one_database(view: ClusterView, files: Files) -> Iterator[C
 
 
 def _server_list_evidence(view: ClusterView, database: Database, description: str) -> list[str]:
-    """Return a line of evidence about the server list in the authoritative status, if there is such a status."""
+    """Return a line of evidence that quotes ``description`` as a fact about the ``Servers:`` list of ``database``.
+
+    The result is empty if no server of the database responds.
+    """
     authority = health.authoritative_status(view, database)
     return [f"{database} status of {authority[0]}: Servers: {description}"] if authority is not None else []
 

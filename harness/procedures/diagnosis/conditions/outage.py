@@ -1,4 +1,4 @@
-"""Causes of a total outage that the logs, the files or the addresses show. A known cause decides the next step."""
+"""Find the cause of a total outage in the logs, the files or the addresses, and suggest the matching fix."""
 
 from __future__ import annotations
 
@@ -19,7 +19,11 @@ _OUTAGE_FINDING_IDS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS", 
 
 
 class OutageCause(NamedTuple):
-    """The cause of an outage as a clause, or "" if it is unknown. An empty ``remediation`` leaves the fix to a plan."""
+    """The cause of an outage, with the suggested fix and the evidence.
+
+    ``description`` is a clause that states the cause, or "" if it is unknown. If ``remediation`` is empty,
+    :mod:`harness.procedures.remedies` later searches for a plan that fixes the outage.
+    """
 
     description: str = ""
     remediation: str = ""
@@ -33,7 +37,10 @@ def describe_outage(databases: Sequence[Database]) -> str:
 
 
 def _find_failures(view: ClusterView, cause: FailureCause) -> list[tuple[str, StartFailure]]:
-    """Return the logged failures with ``cause``, each with its node. Logs of Ready pods only describe the past."""
+    """Return the logged failures that have the cause ``cause``, each with its node.
+
+    The logs of Ready pods are skipped, because these pods have recovered.
+    """
     ready = {pod.node for pod in view.pods_of(CENTRAL) if pod.ready}
     logs = (log for log in view.logs if log.node not in ready)
     return [(log.node, failure) for log in logs for failure in log.failures if failure.cause is cause]
@@ -128,7 +135,7 @@ def detect_all_addresses_changed(view: ClusterView, files: Files) -> Iterator[Ch
     """Report that the nodes still have their data, but no node has the address of any Raft member."""
     statuses = [status for database in DATABASES for _, status in view.statuses(database)]
     if any(status.has_leader or any(link.connected for link in status.connections) for status in statuses):
-        return  # The Raft addresses work, so they belong to a second network.
+        return  # The servers can reach each other. If no node has their addresses, Raft uses a second network.
     copies = [copy for copy in all_copies(view, files) if copy.members and not copy.is_kept]
     hosts = {host for copy in copies for _, host in copy.members} | health.all_member_hosts(view)
     previous = {copy.node: host for copy in copies if (host := dict(copy.members).get(copy.server_id))}

@@ -26,7 +26,10 @@ def refusals_with_id(checks: Iterable[Check], name: str) -> list[Check]:
 
 
 def _failed_without_advice(checks: Iterable[Check]) -> Iterator[Check]:
-    """Return the ``checks`` that are not ok, with their advice removed so that a remedy is searched for later."""
+    """Return the ``checks`` that are not ok, without their suggested fixes.
+
+    :mod:`harness.procedures.remedies` then searches for a fix that is valid for the whole cluster.
+    """
     return (replace(check, todo="", commands=()) for check in checks if check.verdict != preflight.OK)
 
 
@@ -50,8 +53,8 @@ PODS = Condition(
 def detect_unsafe_release(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about a Kube-OVN release that deletes its database after a kick.
 
-    This is only a warning, because only plans that kick before changing NODE_IPS are refused. If the Kube-OVN release
-    is unknown, any advice to kick first tells the operator to find out the release.
+    This is only a warning, because only a plan that kicks a member before it changes NODE_IPS is refused. An unknown
+    Kube-OVN release is not reported here.
     """
     for check in refusals_with_id(plan_checks.check_version(view, kick_first=True), "VERSION"):
         yield replace(check, verdict=WARN)

@@ -40,7 +40,10 @@ def _check_file_command(view: ClusterView, database: Database, node: str) -> str
 
 @condition("file-check-failed")
 def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report each running server whose file ovsdb-tool has rejected. Only a repair of that member is allowed."""
+    """Report each running server whose file ovsdb-tool has rejected.
+
+    The finding blocks all plans except a repair of that member.
+    """
     why = "the server runs from memory, and cannot start from this file when its pod restarts"
     damaged = [report for report in view.reports if get_file_damage(report.status)]
     is_repairable = len({report.node for report in damaged}) == 1
@@ -100,7 +103,7 @@ _ADDRESS_FINDINGS = (
 
 @condition(SECOND_NETWORK, explains=_ADDRESS_FINDINGS)
 def second_network(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report that Raft does not use the addresses of the pods, and which databases are healthy."""
+    """Report that Raft uses other addresses than those of the pods. The message also names the healthy databases."""
     symptoms, central = _select(view, SymptomKind.SECOND_NETWORK), view.workload(CENTRAL)
     if symptoms and central is not None:
         seen, why, todo = central.unsupported[:3]
@@ -121,7 +124,8 @@ def _are_members_alive(view: ClusterView, database: Database) -> bool:
 def wrong_leader_label(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report leader labels that disagree with Raft.
 
-    A missing label blocks changes if it was seen after the last status, because the leader may have been lost since.
+    If ``kubectl ko`` found no leader label after the last status in the input, the finding blocks plans. The database
+    may have lost its leader since that status.
     """
     for symptom in _select(view, SymptomKind.NO_LEADER_LABEL):
         database = Database(symptom.database)
@@ -190,5 +194,5 @@ def northd_failure(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def detect_warnings(view: ClusterView) -> list[Check]:
-    """Return the warnings of this module that also apply to a plan."""
+    """Return the warnings from this module's conditions that are also shown among a plan's preflight checks."""
     return [check for warning in (file_not_verified, stale_client, northd_failure) for check in warning.detect(view)]

@@ -38,7 +38,7 @@ def _protocol_mismatch(view: ClusterView) -> tuple[str, tuple[str, ...]]:
 def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that TLS was disabled although the members use it. One finding covers both databases.
 
-    This also explains every unresponsive member.
+    The finding replaces the general findings about unresponsive members, because it is their cause.
     """
     own, names = _protocol_mismatch(view)
     if own == "tcp":
