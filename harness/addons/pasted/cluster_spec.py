@@ -102,7 +102,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
     for path in paths:
         is_database = False
         if path != "-":
-            # If the file is unreadable, reading it as text below reports the error.
+            # Ignore read errors here. The file is then read as text below, which reports the error.
             with suppress(OSError), Path(path).open("rb") as file:
                 is_database = (
                     database_files.is_database(file.read(16)) and Path(path).stat().st_size <= MAX_INPUT_BYTES * 4
@@ -116,7 +116,8 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
     cluster = _parse_texts(texts, bool(databases), options)
     view, assumptions = cluster.view, list(cluster.assumptions)
     releases = _resolve_versions(cluster, options, assumptions)
-    initial_faults: list[tuple[str, Node]] = []  # Initial faults of running members, named as for --initial-fault.
+    # Faults to reproduce on nodes that are up, each under the name that --initial-fault uses.
+    initial_faults: list[tuple[str, Node]] = []
     if view is not None and not databases:
         initial_faults += [("kicked", node) for node, _ in outsiders.find_failed_joins(view) if node.ready]
         # Two members at one address mean that the server lost its file and rejoined with a new ID.
@@ -160,7 +161,8 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         clusters=tuple(ClusterFingerprint.from_view(view).clusters.items())
         if view is not None and not databases
         else (),
-        version_compatibility=CHART_V2_VERSION_COMPATIBILITY,  # The view overrides this if it shows the variable.
+        # This is only a default. with_installation() overrides it if the input shows the variable.
+        version_compatibility=CHART_V2_VERSION_COMPATIBILITY,
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
     return LabFromFiles(with_installation(spec, view) if view is not None else spec, tuple(assumptions))
@@ -195,7 +197,11 @@ def _check_database_files(files: Sequence[FileSummary]) -> None:
 
 
 def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) -> ParsedCluster:
-    """Parse the text inputs. If there are database files (``databases``), a pod or node listing is sufficient."""
+    """Parse the text inputs.
+
+    They must normally include a Raft status. If ``databases`` is true, the user also passed database files, and a pod
+    or node listing is sufficient.
+    """
     facts = gather_facts(texts) if texts else PastedFacts()
     statuses = [answer.status for answer in facts.answers if answer.status is not None]
     if not statuses and not databases:
@@ -223,9 +229,10 @@ def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) 
 def _member_addresses(
     databases: Sequence[FileSummary], view: ClusterView | None, faulty_hosts: tuple[str, ...] = ()
 ) -> tuple[str, ...]:
-    """Return the member addresses, which must be the same in both databases.
+    """Return the addresses of the lab's members. Raise :class:`BadInput` unless nb and sb have the same members.
 
-    The addresses in ``faulty_hosts`` count as members, because their initial fault is injected after the lab starts.
+    ``faulty_hosts`` lists members that were kicked or lost their files. Each counts as one member, because the lab
+    starts healthy and their fault is injected afterwards.
     """
     by_database: dict[Database, tuple[str, ...]] = {}
     for database in DATABASES:
@@ -308,7 +315,10 @@ def _resolve_versions(cluster: ParsedCluster, options: LabOverrides, assumptions
 
 
 def _server_ids(view: ClusterView, members: Sequence[str]) -> Iterator[ServerId]:
-    """Yield the members' server IDs. Use the four-digit prefix if the full ID is unknown."""
+    """Yield the members' server IDs. Use the four-digit prefix if the full ID is unknown.
+
+    If two members share an address, use the one that no longer runs. An initial fault in the lab creates the other.
+    """
     for database in DATABASES:
         full_ids = {host_of(status.address): status.server_id for _, status in view.statuses(database)}
         entries = health.members(view, database)

@@ -12,7 +12,10 @@ from harness.addons.cmdline.normalize import normalize_command, split_namespace,
 from harness.addons.cmdline.read_only import is_irrelevant_command
 
 Parts = frozenset[str]
-"""A set of observable parts of a cluster: ``nb``, ``sb``, :data:`PODS` and :data:`NODES`."""
+"""A set of the parts of a cluster that pasted output can describe.
+
+The parts are the databases ``nb`` and ``sb``, the pod list (:data:`PODS`) and the node list (:data:`NODES`).
+"""
 NODES, PODS = "the nodes", "the pods"
 NOTHING: Parts = frozenset()
 BOTH = frozenset({"nb", "sb"})
@@ -23,7 +26,7 @@ ALL = SERVERS | {NODES}
 _OVN_NAME = re.compile(r"\bov[ns](?:[ns]b|db)?(?![a-z])|kube-ovn|openvswitch|/origin\b|kubectl-ko")
 """Names that are specific to Kube-OVN, OVN or OVS."""
 _CENTRAL_REFERENCE_PATTERN = re.compile(r"central|\bovn-[ns]b|kube-ovn-tls|--all\b|(?<![\w-])\$\w|\$[({]|<\w+>|\{\}")
-"""Arguments that may refer to the database pods, including variables and placeholders."""
+"""Matches command arguments that may refer to ovn-central's pods, including shell variables and placeholders."""
 _READ_ONLY_ARGUMENT = re.compile(
     r"-h|-V|-[nv]*[LS][nv]*|--?(?:help|version|list|dry-run(?:=.*)?|check|status)|(?:get|list|describe)(?:-[a-z-]+)?|"
     r"ls|show|status|diff|info|version|logs?|history|plan|ps|inspect|images|top|search|is-\w+|health|view|print|test|"
@@ -145,7 +148,7 @@ _MACHINE_KIND_PATTERN = re.compile(
 
 def _kubectl_effects(arguments: list[str]) -> Parts:
     (_, *words), namespace = split_namespace(arguments)
-    words = words[words[:1] == ["adm"] :]  # For example, oc adm drain.
+    words = words[words[:1] == ["adm"] :]  # Treat OpenShift's `oc adm drain` like `kubectl drain`.
     text, verb = " ".join(words), words[0] if words else ""
     if verb == "ko":
         done = SERVERS if re.match(r"ko (?:[ns]b restore|reload)\b", text) else NOTHING
@@ -177,7 +180,10 @@ def _appctl_effects(program: str, *rest: str) -> Parts:
 
 
 def _ovsdb_tool_effects(program: str, *rest: str) -> Parts:
-    """Return the affected databases. ``cluster-to-standalone`` is only a backup, unless it writes below ``/etc/``."""
+    """Return the databases that an ``ovsdb-tool`` or ``ovsdb-client`` command may have changed.
+
+    ``cluster-to-standalone`` only makes a backup, so it changes nothing unless its output file is below ``/etc/``.
+    """
     is_backup = rest[:1] == ("cluster-to-standalone",) and "/etc/" not in " ".join(rest[1:2])
     return NOTHING if is_backup else mentioned_databases(" ".join(rest))
 
@@ -200,7 +206,11 @@ def _service_effects(program: str, *rest: str) -> Parts:
 
 
 def _process_effects(program: str, *rest: str) -> Parts:
-    """Treat a container or process command as a change if it has an OVN name, or an ID that could be any process."""
+    """Return the parts of the cluster that a command such as ``kill`` or ``docker rm`` may have changed.
+
+    The servers count as changed if the command names OVN or a control plane node. They also do if it has a process ID,
+    a container ID or a variable, because that could refer to a database server.
+    """
     text = " ".join(rest)
     target_pattern = r"ov[ns]|control-plane|\b(?=[a-f]*\d)[0-9a-f]{3,}\b|\$|(?<![%-])\b\d+\b| -f?af?\b|--all"
     return SERVERS if rest[:1] not in (("run",), ("build",)) and re.search(target_pattern, text) else NOTHING
@@ -219,9 +229,11 @@ def _script_effects(program: str, *rest: str) -> Parts:
 
 
 def _unknown_program_effects(program: str, *rest: str) -> Parts:
-    """Assume that an unknown program changed everything if its arguments contain an action or name the servers.
+    """Return the parts of the cluster that an unknown program may have changed, which is either all or none.
 
-    Prose is ignored, because the text after a ``#`` prompt may be a comment.
+    It may have changed all of them if an argument is an action such as ``delete``, or names an ovn-central pod or its
+    files. A line that reads like a sentence changes nothing, because text after ``#`` may be a comment and not a
+    prompt.
     """
     if not re.fullmatch(r"[A-Za-z][\w.-]*", program, re.ASCII) or any(
         map(_PROSE_WORD_PATTERN.fullmatch, (program, *rest))

@@ -57,7 +57,11 @@ PASTE_ADVICE = "paste the output of: kubectl ko nb status; kubectl -n kube-syste
 
 @dataclass(slots=True)
 class PastedFacts:
-    """The facts from all inputs. Lists are in input order, unless :func:`gather_facts` sorts them by time."""
+    """The facts found in all inputs. Lists are in input order, unless :func:`gather_facts` sorts them by time.
+
+    ``answers`` holds the servers' responses to status queries, and ``others`` the statuses of databases other than nb
+    and sb. ``changes`` holds the lines that show a change to the cluster, and ``troubles`` those that suggest a fault.
+    """
 
     pods: list[Listing[PodRow]] = field(default_factory=list)
     nodes: list[Listing[NodeRow]] = field(default_factory=list)
@@ -68,7 +72,7 @@ class PastedFacts:
     others: list[OtherDatabase] = field(default_factory=list)
     workloads: list[WorkloadRow] = field(default_factory=list)
     scaled: list[tuple[InputLocation, int]] = field(default_factory=list)
-    """Desired replica counts of ovn-central that come from neither a table nor an object."""
+    """The desired replica counts of ovn-central that ``kubectl scale`` or ``kubectl describe`` shows."""
     files: list[details.DirectoryListing] = field(default_factory=list)
     node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
     pods_node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
@@ -78,9 +82,12 @@ class PastedFacts:
     troubles: list[InterleavedLine] = field(default_factory=list)
     releases: details.Releases = field(default_factory=details.Releases)
     errors: list[tuple[InputLocation, str]] = field(default_factory=list)
-    """Errors that are the only content of an input, so the server that reported them is unknown."""
+    """Server errors from inputs that contain nothing else, so that it is unknown which server reported them."""
     strangers: list[tuple[str, BadInput]] = field(default_factory=list)
-    """The names of inputs without cluster information, each with the error to raise if the rest is insufficient."""
+    """The names of the inputs that contain no cluster information.
+
+    Each is paired with the error to raise if the other inputs turn out to be insufficient.
+    """
     logs: list[LogLine] = field(default_factory=list)
     pod_logs: list[outage_facts.PastedLog] = field(default_factory=list)
     node_reports: list[node_files.NodeReport] = field(default_factory=list)
@@ -145,7 +152,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
     if facts.others and not facts.has_state:
         raise facts.others[0].as_error()
     if facts.logs and not facts.has_state:
-        # The first log line is the most informative.
+        # Logs alone are not enough. Explain the first recognized line, as each log's lines are sorted by importance.
         log, why = facts.logs[0], "a log shows past events, not the current state of the cluster"
         raise log.source.input_error(
             f"{log.meaning}: {log.text}", why=why, todo=f"ovnswap explain {log.id}; {PASTE_ADVICE}"
@@ -172,7 +179,11 @@ def _sort_by_time(items: list[T], sources: Sequence[InputLocation]) -> list[T]:
 def _read_outage_facts(
     facts: PastedFacts, section: CommandSection, command: ParsedCommand
 ) -> tuple[CommandSection, ParsedCommand]:
-    """Record container logs and the output of node-files.sh. Return the part of ``section`` that is left to read."""
+    """Add the container logs and node-files.sh output in ``section`` to ``facts``.
+
+    These are the facts that remain available when no server runs. Return the part of ``section`` that still needs to be
+    parsed, and its command.
+    """
     if section.command == node_files.HEADING:
         report, rest = node_files.parse_node_report(section)
         facts.node_reports += [report, *node_files.find_failed_logins(rest)]
@@ -206,11 +217,12 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.pods_node_ips += details.pods_node_ips(section)
         facts.scaled += details.replicas(section)
         facts.enable_ssl += details.enable_ssl(section)
-        facts.releases.read(section)  # Not done for objects, because a Node lists cached images that may be years old.
+        # Read versions from plain text only. A Node object lists cached images, which may be years old.
+        facts.releases.read(section)
     file_checks, symptoms = list(find_file_checks(section, command)), list(find_symptom_lines(section, command))
     facts.file_checks += file_checks
     facts.symptoms += symptoms
-    # Findings report these lines, so they are not also reported as unrecognized.
+    # These lines get their own findings later, so do not also report them as unexplained signs of a fault.
     explained = {check.source.line for check in file_checks if check.error}
     explained |= {item.source.line for item in symptoms if item.kind is not SymptomKind.NO_LEADER_LABEL}
     lists_all = not command.lists_some
@@ -222,7 +234,8 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.nodes.append(Listing(node_table[0].source, node_table, lists_all, is_wide))
     if described := tuple(tables.described_nodes(section)):
         facts.nodes.append(Listing(described[0].source, described, is_all=False, is_wide=False))
-        if not all(row.node.ready for row in described):  # A finding already reports the NotReady node.
+        # The NotReady node gets its own finding, so its conditions and taints need not be reported as faults.
+        if not all(row.node.ready for row in described):
             understood.update(number for number, line in section.lines() if line.startswith((" ", "Taints:")))
     for answer in parse_responses(section):
         understood |= {*range(answer.source.line, answer.last + 1)}
@@ -297,7 +310,10 @@ _POD_LISTING = "the pod listing"
 
 
 class _CommandOutput(NamedTuple):
-    """The output of one command. ``marks`` holds the addresses, IDs and names in it."""
+    """The output of one command, reduced to what identifies its cluster.
+
+    ``what`` describes the output in messages. ``marks`` holds the addresses, IDs and names that appear in it.
+    """
 
     source: InputLocation
     what: str
@@ -309,10 +325,11 @@ class _CommandOutput(NamedTuple):
 
 
 def check_one_cluster(texts: Iterable[PastedFacts]) -> None:
-    """Raise :class:`BadInput` if the outputs form groups that share no address, ID or name.
+    """Raise :class:`BadInput` if the inputs describe more than one cluster.
 
-    Two groups are separate clusters only if both have addresses of the same IP family, or both have a status. A node
-    can be dual-stack, but a database uses a single family.
+    Command outputs are put into one group if they share an address, ID or name. Two groups that share nothing may still
+    be one dual-stack cluster. They count as different clusters only if both have addresses of the same IP family, or if
+    both have a Raft status. A database always uses a single IP family.
     """
     groups: list[list[_CommandOutput]] = []
     for part in (part for facts in texts for part in _outputs(facts)):
@@ -338,7 +355,8 @@ def _suggest_linking_commands(*groups: Sequence[_CommandOutput]) -> str:
     if len(with_status) == 1 and any(
         part.what == _POD_LISTING for group in groups if group not in with_status for part in group
     ):
-        # Raft may use a second network, or the addresses may have changed. This command also prints the pod names.
+        # The status and the pod listing have different addresses. Raft may use a second network, or the addresses may
+        # have changed. This command links the two, because it prints each status with its pod's name.
         return query_all_statuses(Database.NB, "kube-system")
     return "kubectl get node -o wide; kubectl -n kube-system get pod -o wide"
 
@@ -359,9 +377,9 @@ def _outputs(facts: PastedFacts) -> Iterator[_CommandOutput]:
 
 
 def _kinds(group: list[_CommandOutput]) -> set[str]:
-    """Return the IP families of the addresses in a group of command outputs.
+    """Return the IP families of the addresses in a group of command outputs, and "status" if it has a Raft status.
 
-    The result also contains "status" if one of the outputs is a Raft status with addresses.
+    Two unconnected groups describe different clusters if their results overlap.
     """
     families = {"IPv6" if ":" in address else "IPv4" for part in group for address in part.addresses}
     return families | {"status" for part in group if part.what.endswith("status") and part.addresses}

@@ -1,4 +1,4 @@
-"""Find the results of ovsdb-tool for the members' database files, and apply them to the servers' reports."""
+"""Find the results of ``ovsdb-tool`` checks of the database files, and add any damage to the servers' statuses."""
 
 from __future__ import annotations
 
@@ -14,17 +14,21 @@ from harness.cluster.file_check import reports_damage, with_file_damage
 from harness.cluster.symptoms import Symptom, SymptomKind
 
 _FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*(?:kube-?)?ovn(?:-db|-data)?/|\./)?ovn([ns]b)_db\.db(?![\w.-])")
-"""A file that a server uses. Renamed files and copies in other directories do not match."""
+"""Matches the path of a database file that a server uses, but not a renamed file or a copy in another directory."""
 _LOG = re.compile(r"\|(?:EMER|ERR|WARN|INFO)\||\.go:\d+\]|^ *\* |^detected |^ovn db file ", re.MULTILINE)
-"""A line of a pod's log. The start script also runs ovsdb-tool, and then replaces a file that is rejected."""
+"""Matches a line of a pod's log.
+
+ovsdb-tool errors in a log are ignored here. They come from the start script, which then replaces the damaged file.
+"""
 _LOG_READERS = re.compile(r"\b(?:logs|tail|cat|less|grep|journalctl)\b")
 _HARMLESS = re.compile(r"all logs are empty|truncates log from|has not joined the cluster|exit code 1$|^Defaulted ")
 
 
 class FileCheck(NamedTuple):
-    """The result of ovsdb-tool for one file. ``error`` is "" if the file passed.
+    """The result of running ovsdb-tool on one database file. ``error`` is "" if the file passed.
 
-    An ``error`` without ``is_damaged`` means that the check did not finish. ``pod`` and ``host`` show where it ran.
+    If there is an ``error`` but ``is_damaged`` is false, the check did not finish. ``pod`` and ``host`` show where the
+    command ran.
     """
 
     source: InputLocation
@@ -36,7 +40,11 @@ class FileCheck(NamedTuple):
 
 
 def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterator[FileCheck]:
-    """Yield the damage that ovsdb-tool reports in ``section``, or else the result of a ``check-cluster`` command."""
+    """Yield the results of the ovsdb-tool commands in ``section``.
+
+    There is one result for each error that reports a damaged file. Without such errors, a ``check-cluster`` command on
+    a single file yields one result, which says that the file passed or that the check did not finish.
+    """
     runs_tool = "ovsdb-tool" in section.command
     if not runs_tool and (
         "ovsdb-tool: " not in section.text or _LOG_READERS.search(section.command) or _LOG.search(section.text)
@@ -52,7 +60,8 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
             yield FileCheck(source, Database(name), line.partition("ovsdb-tool: ")[2], True, *place)
     if not errors and is_single and len(named) == 1 and "check-cluster" in section.command:
         failures = [(source, line) for source, line in lines if not _HARMLESS.search(line)]
-        if failures or not re.search(r"[|>]", section.command):  # A pipe or redirection may hide the error.
+        # No error output means success only if no pipe or redirection could have hidden an error.
+        if failures or not re.search(r"[|>]", section.command):
             source, error = failures[0] if failures else (section.source(), "")
             yield FileCheck(source, Database(named[0]), error, False, *place)
 
@@ -60,10 +69,12 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
 def apply_file_checks(
     reports: Sequence[Report], checks: Sequence[FileCheck], answers: Sequence[StatusResponse], place: NodeResolver
 ) -> tuple[tuple[Report, ...], list[Symptom]]:
-    """Return ``reports`` with the damage that ``checks`` found, and a symptom for each result that fits no report.
+    """Add the file damage that ``checks`` found to the servers' ``reports``. Return the reports and further symptoms.
 
-    A later healthy status does not clear damage, because the server does not read its file while it runs. Only a later
-    successful check or a new server ID does.
+    A symptom is returned for a check that did not finish, and for damage on an unknown node.
+
+    A later healthy status does not clear the damage, because a server does not read its file while it runs. Only a
+    later successful check or a new server ID does.
     """
     merged, symptoms = {(report.database, report.node): report for report in reports}, []
 

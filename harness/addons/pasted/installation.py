@@ -20,10 +20,11 @@ DEFAULT_DATABASE_DIRECTORY = "/etc/origin/ovn"
 
 @dataclass(frozen=True, slots=True)
 class InferredInstallation:
-    """The known settings of the ovn-central Deployment.
+    """The settings of the ovn-central Deployment, as far as the input shows them.
 
-    ``unsupported`` holds the problem, cause and fix if no procedure supports this installation. ``complaint`` is the
-    reason why the object could not be parsed.
+    ``known`` lists the settings that come from the input and are not defaults. If no procedure supports this
+    installation, ``unsupported`` holds the problem, the cause, the fix and optionally a finding ID. ``complaint`` is
+    the reason why the Deployment object could not be parsed, or "".
     """
 
     label: tuple[str, str] = DEFAULT_NODE_LABEL
@@ -63,7 +64,8 @@ def infer_installation(
         why = "a plan needs the Deployments that it changes"
         unsupported = seen, why, f"run collect.sh again, or add the output of: {empty_list.command}", "partly-told"
         return InferredInstallation(release=release, unsupported=unsupported)
-    # Every host has the label that ovn-central selects. If the hosts share only reserved labels, use their role label.
+    # The input has no Deployment, so guess its node selector. Every node that runs ovn-central must have that label. If
+    # these nodes share only labels that Kubernetes reserves, it must be one of those, so pick the node role.
     common = set.intersection(*(set(node.labels.items()) for node in hosts)) if hosts else set()
     roles = sorted(common) if all(placement.is_reserved(key) for key, _ in common) else []
     label = next((pair for pair in roles if pair[0].startswith("node-role.")), DEFAULT_NODE_LABEL)
@@ -87,11 +89,11 @@ def find_central_object(facts: PastedFacts, namespace: str) -> ParsedObject | No
 
 
 def node_ips(facts: PastedFacts, namespace: str, node_ips_override: Sequence[str] | None = None) -> tuple[str, ...]:
-    """Return NODE_IPS from ``node_ips_override``, the Deployment or a pod, in that order of precedence, or () if it is
-    unknown.
+    """Return the addresses in NODE_IPS, or () if the input does not show them.
 
-    Raise :class:`BadInput` if the list is invalid or two inputs disagree. Raise :class:`Refused` for a hosted control
-    plane, whose members do not use node addresses.
+    ``node_ips_override`` takes precedence, followed by the Deployment's value, and then a pod's value. Raise
+    :class:`BadInput` if the list is invalid or two inputs disagree. Raise :class:`Refused` for a hosted control plane,
+    whose members do not use node addresses.
     """
     if node_ips_override is not None:
         if (
@@ -138,10 +140,10 @@ def infer_workloads(
     value: str,
     namespace: str,
 ) -> tuple[tuple[Workload, ...], bool]:
-    """Return the workloads that a plan changes, and whether the input shows which client workloads exist.
+    """Return ovn-central and its client workloads, and whether the input shows which clients exist.
 
-    Workloads that the input lacks are assumed to match Kube-OVN's installer, with ``value`` as their list of database
-    addresses. ``counts`` is the number of nodes that run ovn-central, followed by the total number of nodes.
+    If it does not, the clients that Kube-OVN's installer creates are assumed. Every assumed workload gets ``value`` as
+    its NODE_IPS or OVN_DB_IPS. ``counts`` holds the number of nodes that run ovn-central and the total number of nodes.
     """
     seen: dict[str, Workload] = {}
     for parsed in facts.objects:
@@ -160,7 +162,8 @@ def infer_workloads(
     default_clients = [_assumed_client("Deployment", CONTROLLER, CONTROLLER, value, counts[0], release)]
     default_clients += [_assumed_client("DaemonSet", "ovs-ovn", "ovs", value, counts[1], release)]
     assumed = {entry.name: entry for entry in (central_workload, *default_clients, *monitor)}
-    for row in facts.workloads:  # Tables provide the pod counts.
+    # If the input has a `kubectl get` table, use its pod counts instead of the assumed ones.
+    for row in facts.workloads:
         if row.name not in seen:
             assumed[row.name] = replace(
                 assumed[row.name], replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available
@@ -221,7 +224,10 @@ def _clients_are_elsewhere(facts: PastedFacts, namespace: str) -> bool:
 
 
 def _lists_all_workloads(source: InputLocation) -> bool:
-    """Return whether the command behind ``source`` lists all objects of its kinds. Assume so if it is unknown."""
+    """Return whether the command that printed ``source`` lists all objects, without a name or a selector.
+
+    If the input does not include the command, assume that it does.
+    """
     command = parse_command(CommandSection(source.name, source.command, 0, ""))
     if not command.program:
         return True

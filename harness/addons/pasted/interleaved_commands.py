@@ -33,7 +33,10 @@ _DONE = re.compile(
     r"(?:finish )?restore nb db file|removed '\S+/ovn/|The system (?:is going down|will (?:reboot|power off))|"
     r"Waiting for deployment \"ovn-central\" rollout).*"
 )
-"""Progress output of a drain, Helm, Kube-OVN's install.sh and plugin, ``rm -v``, a shutdown or a rollout."""
+"""Matches output that shows a cluster-wide change in progress.
+
+It comes from ``kubectl drain``, Helm, Kube-OVN's install.sh or ``kubectl ko``, ``rm -v``, a shutdown or a rollout.
+"""
 _COMMAND_PREFIX = re.compile(
     r"(?P<prompt>(?:(?<![\d-])[%>]|[#$\u276f\u27a4\u00bb\u03bb\u2717]|\u279c +\S+)\s+|[\]~][#$]|\\\w*>)|"
     r"^[\s\d:.,/()*+-]*\s|^|[:`\u3000-\u9fff\uff00-\uffef]\s*|\b(?:ran|run|did|typed|executed|then) +|COMMAND="
@@ -41,7 +44,7 @@ _COMMAND_PREFIX = re.compile(
 """Text that can precede a command: a prompt, a list or ``history`` number, or a word such as "ran"."""
 _RUNS = re.compile(r"\./\S+\.sh\b|k -|(?:sudo |/usr/bin/)(?:k -|reboot|\S+\.sh$)")
 _HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":", re.MULTILINE)
-"""A marker of a pod description. Its commands belong to containers, and were not run by the user."""
+"""Matches a pod description. The commands in it belong to containers, and were not run by the user."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
 """A table row for a pod other than ovn-central."""
 _POD_HEADER = re.compile(r"\s*(?:NAMESPACE +)?NAME +READY +STATUS +RESTARTS [A-Z -]*$")
@@ -49,7 +52,7 @@ _CRASHES = re.compile(
     r"\s*(?:\S+\s+)?(?:pod/)?(?:kube-ovn-controller|ovs-ovn|etcd|kube-(?:apiserver|scheduler|controller-manager))-\S+"
     r"\s+\d+/\d+\s+\S*BackOff\b"
 )
-"""A table row for a pod in BackOff that plans depend on: an OVN client or a Kubernetes component."""
+"""Matches a table row for a pod in BackOff that plans depend on, such as kube-ovn-controller or kube-apiserver."""
 _VARYING_NUMBERS = re.compile(r"^\S+Z\|\d+\||\d\d:\d\d:\d\d|(?<![\w-])\d{4,}")
 """Timestamps, counters and ports, which are ignored when log lines are deduplicated."""
 _LOGGED = re.compile(r"^\S+Z\|\d+\|")
@@ -59,13 +62,15 @@ MAX_LINE_LENGTH = 1000
 
 
 class InterleavedLine(NamedTuple):
-    """A line that indicates a change or a fault.
+    """A line of pasted terminal output that shows a change to the cluster, or suggests a fault.
 
     Attributes:
-        parts: The affected parts of the cluster. Later output about them shows the result.
-        about: Text that must name a node or pod of the cluster for the line to apply, or "" if it always applies.
+        parts: The parts of the cluster that may be affected: nb, sb, the pods or the nodes. Newer output about these
+            parts normally makes this line irrelevant.
+        about: If not empty, the line is relevant only if this text names one of the cluster's nodes or pods. This
+            filters out errors about unrelated objects.
         pod: The pod in which the command ran, or "" if unknown.
-        lasts: Whether the line remains relevant regardless of later output.
+        lasts: Whether to report the line even if there is newer output, because that output would not show the fault.
     """
 
     source: InputLocation
@@ -115,9 +120,10 @@ def _embedded_command_effects(line: str) -> Parts:
 
 
 def find_fault_lines(section: CommandSection, pod: str, understood: Collection[int]) -> Iterator[InterleavedLine]:
-    """Yield the lines that indicate a fault, skipping the line numbers in ``understood``.
+    """Yield the lines of ``section`` that suggest a fault.
 
-    A comment that replaces or follows the command is also checked.
+    ``understood`` holds the numbers of the lines that other parsers have handled, which are skipped. A user's comment
+    on the command line itself is also checked. ``pod`` is the pod in which the command ran.
     """
     remark = section.command.rpartition(" #")[2].strip()
     is_changed = section.line - 1 in understood
@@ -125,7 +131,8 @@ def find_fault_lines(section: CommandSection, pod: str, understood: Collection[i
         yield from _classify_fault_line(section.source(section.line - 1), remark, "", "")
     context = "" if understood or re.fullmatch(r"ssh \S+", section.command) else section.command
     last = {_VARYING_NUMBERS.sub("", line): (number, line[:MAX_LINE_LENGTH]) for number, line in section.lines()}
-    for number, line in sorted(last.values()):  # Logs can repeat a message thousands of times.
+    # Check only the last of each group of similar lines, because a log can repeat a message thousands of times.
+    for number, line in sorted(last.values()):
         if _CRASHES.match(line):
             yield InterleavedLine(section.source(number), " ".join(line.split()), BOTH, lasts=True)
         elif (
@@ -138,13 +145,14 @@ def find_fault_lines(section: CommandSection, pod: str, understood: Collection[i
             for fault_line in _classify_fault_line(section.source(number), line.strip(), context, pod):
                 yield (
                     fault_line._replace(lasts=False) if is_changed else fault_line
-                )  # Later output shows the result of the change.
+                )  # If the command changed the cluster, later output shows the outcome and supersedes this line.
 
 
 def _classify_fault_line(source: InputLocation, line: str, command: str, pod: str) -> Iterator[InterleavedLine]:
-    """Yield the line if it reports a severe error, or a problem with the databases, a machine or a named object.
+    """Yield ``line`` if it reports a severe error, or a problem with the databases, a machine or a named object.
 
-    A user's remark about the databases is included unless all of its words are known to be harmless.
+    A user's remark about the databases is treated cautiously. It counts as a problem unless every word in
+    it is known to be harmless.
     """
     is_about_database, is_user_remark, command_and_line = (
         DATABASE.search(line) is not None,
@@ -161,7 +169,7 @@ def _classify_fault_line(source: InputLocation, line: str, command: str, pod: st
             else command_and_line
         )
     elif is_user_remark and not line[0].isdigit() and mentions_problem(line, surely=False):
-        # A sentence about a node starts with the node's name.
+        # The remark may be harmless. Keep it only if its first word (any word, in Chinese) names a node or pod.
         about = line.split(maxsplit=1)[0] if line.isascii() else line
     else:
         return
@@ -215,11 +223,11 @@ SEVERE_ERROR = re.compile(
 TRANSIENT_ERROR = re.compile(
     r"connect|time[d ]*out|leader not exists|rom server|etcdserver|returned an error|\|[A-Z]{3,4}\||\.go:\d", _FLAGS
 )
-"""A transient error or a log line, which later output supersedes."""
+"""Matches a transient error or a log line. Such a line is no longer relevant once there is newer output."""
 HINT = re.compile(
     rf"{SEVERE_ERROR.pattern}|{FAULT_WORD.pattern}|[{_FOREIGN}]|\b[a-z']+ [a-z']+ [a-z']+\b|\S [a-z]+ [a-z]+$", _FLAGS
 )
-"""A cheap prefilter. A line that does not match cannot indicate a fault."""
+"""A fast first test for lines that may indicate a fault. A line that does not match needs no further checks."""
 
 _PROGRAM_OUTPUT = re.compile(r"\S  +\S|\t|[=|{}<>\"]|(?<!/)/\w|^[A-Z][\w ]*: +\S+$| --?[a-z]|^NAME(?:SPACE)? ")
 _NEGATION = re.compile(

@@ -42,7 +42,7 @@ _KUBERNETES_KEY = re.compile(r'"(?:kind|apiVersion|serverVersion)"')
 _QUOTED_KEYS = re.compile(r"""^([ -]*)["']([A-Za-z][\w./-]*)["']:(?=\s)""", re.M)
 """A mapping key in YAML that quotes its keys."""
 _ITEM_SEPARATOR = re.compile(r"[\s,]*")
-"""The separator between list items. It can be empty, so a match never fails."""
+"""The separator between the items of a JSON list. The pattern also matches the empty string, so it never fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,9 +99,10 @@ def _parse_json(section: CommandSection) -> Iterator[ParsedObject]:
 
 
 def _decode_items(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
-    """Yield (object, start offset, end offset) for the object at ``start``, or for each item if it is a list.
+    """Decode the JSON document at offset ``start`` of ``text``, and yield (object, start offset, end offset) tuples.
 
-    The last tuple has None as its object, and the end offset of the whole document.
+    A Kubernetes list yields one tuple per item. A final tuple has None as its object, and gives the end offset of the
+    whole document.
     """
     list_start = _JSON_LIST_START_PATTERN.match(text, start)
     if list_start is None:
@@ -123,9 +124,9 @@ def _decode_items(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
 
 
 def _yield_if_relevant(item: Any, source: InputLocation, *, is_list_item: bool) -> Iterator[ParsedObject]:
-    """Yield ``item`` if it is relevant.
+    """Yield ``item`` if it is a pod, a node, a workload or the output of ``kubectl version``.
 
-    Raise :class:`BadInput` if its content is that of a pod, node or workload, but its ``kind`` does not match.
+    Raise :class:`BadInput` if it has the fields of a pod, node or workload, but its ``kind`` does not match them.
     """
     if not isinstance(item, dict):
         return
@@ -255,7 +256,9 @@ def _rejects_malformed(read: Callable[[ParsedObject], T]) -> Callable[[ParsedObj
         try:
             try:
                 return read(found)
-            except KeyError:  # Tracking paths needs a copy of the object, so it is only done after a failure.
+            except KeyError:
+                # Repeat the call to get the missing field's full path. That needs a copy of the object, so it is done
+                # only now.
                 return read(replace(found, item=with_paths(found.item)))
         except KeyError as error:
             raise found.source.input_error(

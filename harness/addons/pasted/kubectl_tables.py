@@ -78,7 +78,7 @@ def pod_rows(section: CommandSection) -> Iterator[PodRow]:
     if "ovn-central-" not in section.text:
         return
     lines = list(_fold_label_columns(section.text.split("\n")))
-    # If the header has columns after NODE, a row that ends at NODE is truncated.
+    # The header shows whether the table has columns after NODE. If so, a row that ends at NODE was truncated.
     wide = any("NOMINATED NODE" in line and "RESTARTS" in line for line in lines)
     names, named = set(), []
     for position, line in enumerate(lines):
@@ -99,7 +99,7 @@ def pod_rows(section: CommandSection) -> Iterator[PodRow]:
         names.add(match["name"])
         before = "".join(line[: mention.start()].split()[-1:])  # This word may be the namespace.
         yield _pod_row(match, source, before if is_namespace(before) and not before.isdigit() else "")
-    # Bare names are valid only if there are no full rows, as with `-o name`.
+    # A pod name without other columns is normal in `-o name` output. Next to complete rows, it is a truncated row.
     for pod, source in named if names else ():
         if pod not in names:
             raise source.input_error(_INCOMPLETE_POD_ROW.format(pod), todo=_ALL_PODS)
@@ -113,7 +113,7 @@ def _fold_label_columns(lines: list[str]) -> Iterator[str]:
             keys = [word.lower() for word in line.split() if word.endswith("-LEADER")]
         words = line.split() if keys and _MENTION.search(line) else []
         values = list(takewhile(lambda word: word in ("true", "false"), reversed(words)))[::-1]
-        # If a cell is empty, the remaining values cannot be matched to their columns.
+        # If a label's cell is empty, it is unclear which columns the other values belong to, so drop them all.
         pairs = zip(keys, values, strict=True) if len(keys) == len(values) else ()
         labels = ",".join(f"{key}={value}" for key, value in pairs)
         yield "   ".join([*words[: -len(values)], labels]).rstrip() if values else line
@@ -234,7 +234,7 @@ _TRIMMED_NODE = re.compile(
     r"(?:\s.*?)??(?:\s+(?P<labels>\S+=\S*))?",
     re.ASCII,
 )
-"""A row from which columns after INTERNAL-IP were removed."""
+"""Matches a row of a node table from which the user removed some or all of the columns after INTERNAL-IP."""
 _NODE_START = re.compile(r"[\s>|*-]*(?:[0-9]+[.):|]\s*)?(?P<row>\S+\s+(?:Ready|NotReady|Unknown)\b.*)")
 _HEADER = re.compile(r"\bNAME\s+STATUS\s+ROLES\s")
 _RELEASE = re.compile(r"\sv[0-9]+\.[0-9]+\.[0-9]+\S*(?:\s|$)")
@@ -288,7 +288,11 @@ def _is_prose(line: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Width:
-    """The width of the terminal that may have wrapped a node table, and the header that lists its expected columns."""
+    """The layout of a pasted node table, which is needed to rejoin rows that a terminal wrapped.
+
+    ``columns`` is the length of the longest line, which is taken as the terminal's width. ``is_wrapped`` is whether
+    several lines have that length. ``header`` is the table's header, which shows the columns that a complete row has.
+    """
 
     columns: int
     is_wrapped: bool
@@ -314,10 +318,11 @@ _ALL_NODES = f"widen the terminal, then paste the complete output of: {NODES_COM
 
 
 def _unwrap_node_row(row: str, missing: int, rows: list[str], width: _Width) -> tuple[list[str], int]:
-    """Rejoin a node table ``row`` that a terminal wrapped onto the following ``rows``.
+    """Rejoin a node table's ``row`` with the following lines, ``rows``, onto which a terminal may have wrapped it.
 
-    Return the possible joined texts, and the number of following rows that were used. A terminal wraps only at its full
-    width, so a shorter row has lost ``missing`` trailing spaces.
+    Return the possible joined texts, and the number of following lines that were used. A terminal wraps only at its
+    full width. If ``row`` is ``missing`` characters shorter than that, it lost as many trailing spaces when it was
+    copied.
     """
     candidates, best = [row], ([row], 0)
     for taken, text in enumerate(rows, 1):
@@ -333,7 +338,10 @@ def _unwrap_node_row(row: str, missing: int, rows: list[str], width: _Width) -> 
 
 
 def _node_row(rows: list[str], source: InputLocation, *, may_be_trimmed: bool) -> NodeRow:
-    """Parse a node from the candidates for one row. Raise :class:`BadInput` if none is valid or valid ones differ."""
+    """Parse one row of a node table. ``rows`` holds the possible texts of that row after rejoining wrapped lines.
+
+    Raise :class:`BadInput` if none of them is valid, or if two valid ones describe the node differently.
+    """
     matches = [row for row in map(_NODE.fullmatch, rows) if row is not None]
     if not matches and may_be_trimmed and (trimmed := _TRIMMED_NODE.fullmatch(rows[0])) is not None:
         matches = [trimmed]
@@ -430,9 +438,9 @@ def workload_rows(section: CommandSection) -> Iterator[WorkloadRow]:
 
 
 def mark_replaced_pods(rows: list[PodRow]) -> list[PodRow]:
-    """Give ``Error`` and ``Completed`` pods a terminal phase if a live pod runs on the same node.
+    """Mark pods with the status ``Error`` or ``Completed`` as finished if a live pod runs on the same node.
 
-    Without such a replacement, the pod may still restart.
+    The live pod shows that they were replaced. Without a replacement, such a pod may still restart.
     """
     live = {row.pod.node for row in rows if row.pod.node and row.pod.active and not row.pod.reason}
     return [

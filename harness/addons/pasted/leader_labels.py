@@ -1,4 +1,7 @@
-"""Combine the leader labels that several pod listings show in their columns or imply with their selectors."""
+"""Combine the information about the labels ovn-nb-leader and ovn-sb-leader from several pod listings.
+
+A listing can show these labels in a column, or imply them by selecting pods with ``-l ovn-nb-leader=true``.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ def merge_leader_labels(rows: Sequence[PodRow], listings: Iterable[Listing[PodRo
     for listing in listings:
         listed = {row.pod.name: row.pod.labels for row in listing.rows}
         if not listed.keys() <= labels.keys():
-            continue  # The pods have been replaced since.
+            continue  # This listing has pods that are not in `rows`, so it is from before they were replaced.
         selector = None if "|" in listing.source.command else _SELECTOR.search(listing.source.command)
         for name, known in labels.items():
             known.update({key: value for key, value in listed.get(name, {}).items() if key in LEADER_LABELS})

@@ -131,7 +131,10 @@ _LIST_COMMAND = re.compile(
     rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?(?:sudo )?l[sl]{_LIST_OPTIONS}"""
     rf""" (?P<directory>(?:/[\w.-]+)*/[\w-]+)/?{_LIST_OPTIONS}['"]?(?: 2>&1)?"""
 )
-"""A command that lists a whole directory. A file name, a glob or a pipe would make the other files appear absent."""
+"""Matches an ``ls`` command that lists a whole directory.
+
+A command with a file name, a glob or a pipe does not match, because files that it omits would seem to be missing.
+"""
 _ABSENT = re.compile(r"ls: .*No such file or directory")
 
 

@@ -61,7 +61,7 @@ def strip_common_prefixes(text: str) -> str:
             ),
             None,
         )
-        # A timestamp is always a prefix, even in a short input, because users do not type them.
+        # Under three lines are too few to prove a common prefix, unless it is a timestamp, which users do not type.
         if common is None or (len(sample) < 3 and common not in _COMMON_PREFIXES[:2]):
             break
         text = common.sub("", text)
@@ -69,7 +69,10 @@ def strip_common_prefixes(text: str) -> str:
 
 
 def strip_line_prefixes(line: str, is_known: Callable[[str], bool]) -> str:
-    """Strip prefixes from ``line`` until ``is_known`` accepts it. If it never does, strip only whitespace."""
+    """Strip prefixes from ``line``, one at a time, until the predicate ``is_known`` accepts the rest.
+
+    If it never does, return the line with only its surrounding whitespace removed.
+    """
     stripped = rest = line.strip()
     for _ in range(MAX_PREFIXES + 1):
         if is_known(rest):

@@ -44,10 +44,13 @@ def split_tables(rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
 
 
 def select_listings(listings: Sequence[Listing[Row]], what: str, todo: str) -> tuple[Listing[Row], ...]:
-    """Return the newest complete listing and any newer partial ones, or all listings if none is complete.
+    """Return the listings that describe the current state: the newest complete one, and any newer partial ones.
 
-    If the order is unknown, a partial listing is included if it has an object that is not Ready. Raise
-    :class:`BadInput` if two complete listings conflict and their order is unknown.
+    A partial listing covers only some objects. If its order is unknown, it is included if it has an object that is not
+    Ready, to be on the safe side. If no listing is complete, return all of them.
+
+    Raise :class:`BadInput` if two complete listings conflict and their order is unknown. ``what`` names the kind of
+    listing in that error, and ``todo`` is the suggested fix.
     """
     complete = [listing for listing in listings if listing.is_all]
     if not complete:
@@ -74,13 +77,20 @@ _FILTER = re.compile(r" (?:-l|--selector)|\|\s*(?:e?grep|head|tail)\b")
 
 
 def mark_filtered_pod_listings(listings: Sequence[Listing[PodRow]]) -> list[Listing[PodRow]]:
-    """Mark the listings that select only some ovn-central pods as partial, provided that another one is complete."""
+    """Return ``listings`` with those that were filtered to only some ovn-central pods marked as partial.
+
+    If that would leave no complete listing, return them unchanged.
+    """
     marked = [replace(listing, is_all=False) if _selects_some_pods(listing) else listing for listing in listings]
     return marked if any(listing.is_all for listing in marked) else list(listings)
 
 
 def _selects_some_pods(listing: Listing[PodRow]) -> bool:
-    """Return whether the command filters by leader label, node, address, pod or state. ``grep central`` does not."""
+    """Return whether the listing's command may have filtered out some ovn-central pods.
+
+    That is the case for ``grep -v``, and for a filter by leader label, node, address, pod name or state. It is not the
+    case for ``grep central``.
+    """
     command, _, filters = listing.source.command.partition("|")
     values = {value for row in listing.rows for value in (row.pod.name, row.pod.node, row.pod.address, row.pod.reason)}
     return bool(
@@ -91,9 +101,11 @@ def _selects_some_pods(listing: Listing[PodRow]) -> bool:
 
 
 def merge_node_listings(listings: Sequence[Listing[NodeRow]], changes: Sequence[InputLocation]) -> tuple[NodeRow, ...]:
-    """Return the current row of each node. A listing with fewer rows or columns does not erase a wider one.
+    """Merge the node listings into one current row per node.
 
-    ``changes`` are the commands that may have changed nodes. Labels that were listed before one of them are not reused.
+    The newest listing takes precedence, but one that is filtered does not remove the other nodes. Missing columns are
+    filled in from other listings. ``changes`` holds the locations of commands that may have changed nodes. Labels are
+    not filled in from a listing that precedes such a command.
     """
     unfiltered = [listing for listing in listings if listing.is_all and not _FILTER.search(listing.source.command)]
     if unfiltered:
@@ -105,7 +117,8 @@ def merge_node_listings(listings: Sequence[Listing[NodeRow]], changes: Sequence[
         is_outdated = any(at.order(Moment(change.at, change.name, change.line)) >= 0 for change in changes)
         for other in listing.rows:
             row = rows.get(name_of(other))
-            # A younger Node object with the same name may be another machine.
+            # If the current Node is much younger, it was re-created and may be another machine, so do not merge the
+            # rows.
             if row is None or (row.age is not None and other.age is not None and row.age < other.age / 2):
                 continue
             usable = replace(other, node=replace(other.node, labels={}), labels_known=False) if is_outdated else other
@@ -161,7 +174,9 @@ def _newer(first: Listing[Row], second: Listing[Row]) -> Listing[Row] | None:
         return second if max(older) > 0 else first
     order = first.source.moment.order(second.source.moment)
     if not order and first.source.name == second.source.name and len(first.rows) == len(second.rows):
-        order = 1  # Require equal lengths, because a stray row may not be a new listing.
+        # Within one input, assume that the second listing is newer. This requires equal lengths, because a few stray
+        # rows may not be a new listing.
+        order = 1
     return (second if order > 0 else first) if order else None
 
 

@@ -99,7 +99,10 @@ _PHRASES = (re.escape(phrase) for phrases, _, _ in _MEANINGS for phrase in phras
 _STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
 """Lines that ovn-ctl prints on every pod start."""
 _NO_SOCKET = r"\|unixctl\|WARN\|failed to connect to "
-"""The warning that ovn-appctl logs before its own error, which is the response of that server."""
+"""Matches the warning that ovn-appctl logs when it cannot connect to a server.
+
+The warning can be ignored, because ovn-appctl then prints an error that is recorded as that server's response.
+"""
 _KNOWN_LINE = re.compile(
     rf"{_STARTS}|{_NO_SOCKET}|"
     rf"\|(?:INFO|DBG)\|(?!.*(?:leaving|removing) )|^I\d{{4}} .*\.go:\d+\]|{'|'.join(_PHRASES)}"
@@ -120,7 +123,10 @@ def is_ovs_log_line(line: str) -> bool:
 
 
 def log_lines(section: CommandSection, pod: str) -> Iterator[LogLine]:
-    """Yield one matching log line for each meaning, with the most informative first."""
+    """Yield the log lines in ``section`` that indicate a known problem, with the most informative first.
+
+    Only one line is yielded for each kind of problem. ``pod`` is the pod whose log this is.
+    """
     text = section.text
     for phrases, meaning, name in _MEANINGS:
         for at in (text.find(phrase) for phrase in phrases):

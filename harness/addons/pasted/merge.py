@@ -50,7 +50,10 @@ from harness.util.tagged_text import tag
 
 @dataclass(frozen=True, slots=True)
 class Unread:
-    """Input that appears relevant but was not used, with the reason."""
+    """A piece of the input that looks relevant but was not used, such as an outdated file or an unparsable object.
+
+    ``name`` and ``line`` give its location, ``text`` is an excerpt, and ``cause`` is the reason why it was not used.
+    """
 
     name: str
     line: int
@@ -75,10 +78,11 @@ class KnownCluster:
 def merge_facts(
     found: PastedFacts, namespace: str | None, given: Sequence[str] | None, *, partly: bool = False
 ) -> KnownCluster:
-    """Merge ``found`` into one cluster. ``namespace`` and ``given`` (NODE_IPS) override the input.
+    """Merge the facts ``found`` in all inputs into one cluster.
 
-    Raise :class:`BadInput` if the inputs conflict or are insufficient for a plan. If ``partly`` is set, the input only
-    has to be sufficient for a status report.
+    ``namespace`` overrides the namespace in the input, and ``given`` overrides NODE_IPS. Raise :class:`BadInput` if the
+    inputs conflict or are insufficient for a plan. If ``partly`` is set, they only have to be sufficient for a status
+    report.
     """
     where = _namespace(found, namespace)
     check_not_scaled_to_zero(found, where)
@@ -92,7 +96,7 @@ def merge_facts(
     by_name = {node.address: node.name for node in all_nodes} | {node.name: node.name for node in all_nodes}
     place = NodeResolver({row.pod.name: row.pod.node or "" for row in listed}, by_name)
     second_network = find_second_network(found.answers, listed)
-    # On a second network, servers cannot be matched to pods by address.
+    # If Raft uses a second network, servers cannot be matched to pods by address, so pass no pods.
     reports = _reports(found, place, () if second_network else listed, all_nodes, None if partly else len(hosts), where)
     reports, symptoms = apply_file_checks(reports, found.file_checks, found.answers, place)
     symptoms += [*second_network, *resolve_symptoms(found.symptoms, found.answers, place)]
@@ -100,7 +104,7 @@ def merge_facts(
     if reports and all(report.status is None for report in reports):
         found = _without_lines(found, {source for log, _ in logs for source in log.sources})
     order = addresses
-    # An empty tuple means that NODE_IPS is known to be empty.
+    # Infer NODE_IPS if it is unknown, but not if the input shows that it is empty.
     if not order and () not in [item for _, item in found.node_ips[-1:]]:
         order = _infer_node_ips(() if second_network else reports, listed, hosts)
     names = {host.name for host in hosts}
@@ -115,8 +119,9 @@ def merge_facts(
         found, inferred, pods, (len(hosts), len(all_nodes)), default_env["NODE_IPS"], where
     )
     without_address = [row for row in rows if not row.node.address and row.node.name not in names]
-    # Use the oldest kubelet's version. The API server may be newer (Kubernetes version skew policy), so an old kubelet
-    # does not show how pods are chosen for deletion.
+    # If the input does not show the Kubernetes version, use that of the oldest kubelet. This is only a lower bound,
+    # because the control plane may be newer (Kubernetes version skew policy). The version therefore counts as known
+    # only if it already supports pod-deletion-cost.
     release = min((row.kubernetes for row in rows), default=Versions().kubernetes)
     known = {
         Fact.NODE_IPS: bool(addresses),
@@ -159,7 +164,10 @@ def merge_facts(
 
 
 def _without_lines(facts: PastedFacts, sources: Collection[InputLocation]) -> PastedFacts:
-    """Return ``facts`` without remarks about the lines at ``sources``, which a finding reports as an outage's cause."""
+    """Return ``facts`` without the fault lines and log lines at the locations ``sources``.
+
+    A finding already reports these lines as the cause of an outage, so they must not be reported twice.
+    """
     return replace(
         facts,
         troubles=[item for item in facts.troubles if item.source not in sources],
@@ -192,7 +200,10 @@ def _namespace(facts: PastedFacts, given: str | None) -> str:
 
 
 def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...]:
-    """Return the pods from the authoritative listings. If ``partly`` is set, the result may be empty."""
+    """Return the current pods in ``namespace``, merged from all pod listings.
+
+    Raise :class:`BadInput` if the input has no ovn-central pod, unless ``partly`` is set.
+    """
     todo = f"paste the output of: {pods_command(namespace)}"
     in_namespace = []
     for listing in facts.pods:
@@ -204,7 +215,8 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
         fill_missing_columns(row, wide.get(row.pod.name, row))
         for row in merge_rows(select_listings(mark_filtered_pod_listings(in_namespace), "pod listing", todo))
     )
-    if not facts.changes:  # A change may have moved the labels since an earlier listing.
+    # Take leader labels from other listings only if no command changed the cluster, which can move the labels.
+    if not facts.changes:
         rows = merge_leader_labels(rows, in_namespace)
     incomplete = next((row for row in rows if not row.whole and row.pod.active), None)
     if incomplete is not None and (wide or not partly):
@@ -215,7 +227,8 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
     if not rows and not partly:
         check_databases_are_local(facts)
         raise BadInput("no ovn-central pod found in the input", todo=todo)
-    # Use the time of the newest listing as the current time, or the latest Ready transition if that is later.
+    # Pod objects have absolute timestamps, but the view needs times relative to now. Take "now" to be the time of the
+    # newest listing, or of the latest Ready transition if that is later.
     clocks = [listing.source.at for listing in facts.pods if listing.source.at is not None]
     now = max([*clocks, *(row.pod.ready_since or 0.0 for row in rows if row.since_1970)], default=0.0)
     causes = {log.pod: log for log in reversed(facts.logs) if log.pod and log.id != "LEADER"}
@@ -238,8 +251,8 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
 def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
     """Return the nodes that run ovn-central, and the nodes whose ovn-central pod has terminated permanently.
 
-    Nodes are in pod order. Each has its pod's address, which is also the node's address. Raise :class:`BadInput` if the
-    rows of two live pods conflict.
+    The nodes are in the order of the pod listing. Each gets its pod's address, because the pods use the host network.
+    Raise :class:`BadInput` if the rows of two live pods conflict.
     """
     central = [row for row in listed if row.pod.app == CENTRAL and row.pod.node and row.pod.address]
     live = [row for row in central if row.pod.active] or central
@@ -281,9 +294,11 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
 
 
 def _merge_nodes(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str, ...]) -> tuple[Node, ...]:
-    """Return the unlisted nodes that have pods, followed by the listed nodes that have an address.
+    """Merge ``hosts``, the nodes known from the pod listing, with the ``rows`` of the node listing.
 
-    Listed nodes keep their order, which matches the order in the real cluster.
+    Nodes that appear only in the pod listing come first. The others keep the order of the node listing, as in the real
+    cluster, and are dropped if they have no address. ``listed`` is NODE_IPS, which selects the address of a dual-stack
+    node. Raise :class:`BadInput` if the two listings disagree about an address.
     """
     by_name = {row.node.name: row for row in rows}
     merged = []
@@ -352,19 +367,21 @@ def _reports(
     hosts: int | None,
     namespace: str,
 ) -> tuple[Report, ...]:
-    """Return the authoritative report for each server.
+    """Return one :class:`Report` per database server, which holds its current Raft status or the error it returned.
 
-    ``hosts`` is the number of nodes that run ovn-central, or None if a single server's status is sufficient.
+    If ``hosts`` is set, also check that the input is sufficient for a plan. Each database then needs either a status,
+    or an error from each of the ``hosts`` nodes that run ovn-central. Pass None to skip this check.
     """
-    # The reasons in ``listed`` may have been extended with a cause from the log.
+    # Use each pod's original status, such as CrashLoopBackOff. In `listed`, a cause from the log may be appended to it.
     reasons = {row.pod.name: row.pod.reason for listing in facts.pods for row in listing.rows}
     pods = (replace(row.pod, reason=reasons[row.pod.name]) for row in listed)
     reports = report_stopped_containers(members.reports(facts.answers, place), pods, facts.without_container)
     if hosts is not None:
         _check_both_databases(facts, reports, hosts, namespace, all(node.ready for node in nodes))
     reports = members.with_storage(reports, facts.storage, facts.answers, place)
-    # Drop inferred servers whose pods were just replaced, even though their peers heard from them recently. Their nodes
-    # have no pod, and at least as many pods are unscheduled.
+    # A server that was not queried is assumed to be up if its peers heard from it recently. That is wrong if its pod
+    # was just deleted. So drop such servers if their nodes have no pod and there are enough unscheduled replacement
+    # pods to account for them.
     central = [row.pod for row in listed if row.pod.app == CENTRAL and row.pod.active]
     at = {node.address for node in nodes if any(pod.node == node.name for pod in central)}
     at |= {str(pod.address) for pod in central}
@@ -383,16 +400,18 @@ def _reports(
 def _check_both_databases(
     facts: PastedFacts, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool
 ) -> None:
-    """Raise :class:`BadInput` if a database has no status and fewer than ``hosts`` servers were queried.
+    """Raise :class:`BadInput` if the input has no status of a database, unless all of its servers returned errors.
 
-    Only a query of every server proves that no status is available.
+    ``hosts`` is the number of servers. If fewer were queried, the missing status may only mean that the input is
+    incomplete, and not that the database is down.
     """
     by_database = {database: [report for report in reports if report.database is database] for database in DATABASES}
     missing = [
         db for db, own in by_database.items() if len(own) < hosts and all(report.status is None for report in own)
     ]
     for database in missing:
-        # kubectl ko queries the pod with the leader label, which a pod on a dead node keeps.
+        # kubectl ko queries the pod with the leader label. A pod on a dead node keeps that label, so suggest querying
+        # every server unless all nodes are up.
         commands = (f"kubectl ko {db} status" if all_up else query_all_statuses(db, namespace) for db in missing)
         todo = f"add the output of: {'; '.join(commands)}"
         error = next((answer for answer in facts.answers if answer.database is database), None)
@@ -438,11 +457,14 @@ def _check_servers_have_pods(
 
 
 def _infer_node_ips(reports: Sequence[Report], listed: Sequence[PodRow], hosts: Sequence[Node]) -> tuple[str, ...]:
-    """Infer NODE_IPS: the nodes that run ovn-central, then the members without a pod, whose nodes are probably gone.
+    """Guess NODE_IPS for an input that does not show it.
 
-    A server without a leader may have an outdated member list, so it is used only if no server has a leader. If a
-    member has no pod, exclude non-member nodes whose pod is not Ready. Such a node probably has a new address that is
-    not in NODE_IPS.
+    The result lists the nodes that run ovn-central, followed by the Raft members that have no pod, whose nodes are
+    probably gone. The members come from servers that have a leader, if any, because other servers may have an outdated
+    list.
+
+    If a member has no pod, its node may instead have changed its address. A node that is not a member and whose pod is
+    not Ready is then left out, because its new address is probably not in NODE_IPS.
     """
     statuses = [report.status for report in reports if report.status is not None]
     statuses = [status for status in statuses if status.has_leader] or statuses
@@ -477,7 +499,8 @@ def _unused_input(
         {check.source for check in facts.file_checks} if view.leader(Database.NB) or view.leader(Database.SB) else ()
     )
     for log in facts.logs:
-        # Elections are transient, and findings already cover failing pods, stale clients and file checks.
+        # Skip log lines about elections, which are transient. Also skip those that findings already cover: stale
+        # clients, failing pods and file checks.
         if log.id not in ("LEADER", "stale-client") and log.pod not in failing and log.source not in checked:
             cause = f"this log line may be old, but shows that {log.meaning} (ovnswap explain {log.id})"
             yield Unread(log.source.name, log.source.line, log.text, cause)
@@ -506,7 +529,7 @@ def _describe_assumptions(view: ClusterView, facts: PastedFacts) -> Iterator[str
     """
     listed = join_list(view.node_ips)
     if not listed:
-        pass  # The input describes only a joining server.
+        pass  # There is no address list to make assumptions about, because the input describes only a joining server.
     elif not view.knows(Fact.NODE_IPS):
         source = "pod" if view.pods else "server"
         subject = "NODE_IPS is" if view.knows(Fact.CLIENTS) else "NODE_IPS and every client's OVN_DB_IPS are"

@@ -26,9 +26,10 @@ _SSH_ERROR = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class NodeReport:
-    """One run of the script. ``files.node`` is empty, because only the cluster view can identify the node.
+    """The result of running node-files.sh on one node.
 
-    ``directory`` is "" if ssh failed, so that the script did not run.
+    ``files.node`` is empty, because the node's Kubernetes name is only determined later, from ``hostname`` and
+    ``addresses``. ``directory`` is "" if ssh failed, so that the script did not run.
     """
 
     source: InputLocation
@@ -98,7 +99,11 @@ def combine_files(
 
 
 def _find_unread(view: ClusterView, listing: NodeFiles) -> Iterator[FileProblem]:
-    """Yield the listed files that a recovery needs to read. They would otherwise look like files without data."""
+    """Yield a problem for each file in the directory ``listing`` that a recovery needs, but whose content is unknown.
+
+    This applies to the files of a database without a leader. Without these problems, the files would seem to have no
+    data.
+    """
     for database in DATABASES:
         is_running = listing.node in dict(view.statuses(database))
         for name in (listing.names or ()) if view.leader(database) is None else ():
@@ -111,7 +116,8 @@ def _identify_node(view: ClusterView, report: NodeReport) -> str:
     by_address = [node.name for node in view.nodes if node.address in report.addresses]
     short_name = report.hostname.lower().partition(".")[0]
     by_name = [node.name for node in view.nodes if node.name.partition(".")[0] == short_name]
-    # A node can also carry another node's address, for example on the dummy interface of kube-proxy.
+    # Prefer a match of both address and name. A node can also carry another node's address, for example on the dummy
+    # interface of kube-proxy.
     matches = [name for name in by_address if name in by_name] or by_address or by_name
     if len(matches) != 1:
         raise report.source.input_error(

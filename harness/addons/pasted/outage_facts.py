@@ -26,9 +26,10 @@ _POD_HEADING = re.compile(r"(?:Found \d+ pods, using |[ =#*>-]*)(?:pod/)?(ovn-ce
 
 
 class PastedLog(NamedTuple):
-    """The failures in a log of ``pod``, which is "" if the input does not name an ovn-central pod.
+    """The startup failures found in the log of one ovn-central pod.
 
-    ``host`` is the machine on which the log was read, and ``sources`` has the locations of the lines with failures.
+    ``pod`` is "" if the input does not name the pod. ``host`` is the machine on which the log was read, and ``sources``
+    has the locations of the lines that show the failures.
     """
 
     pod: str
@@ -38,9 +39,10 @@ class PastedLog(NamedTuple):
 
 
 def split_collected_log(section: CommandSection) -> tuple[CommandSection, CommandSection] | None:
-    """Return the log that ``collect.sh`` saved, without its line prefixes, and the rest of ``section``.
+    """Split ``section`` into the pod log that ``collect.sh`` saved, without its line prefixes, and the remaining text.
 
-    Return None for any other output. A log can quote the commands of the start script, which are not an operator's.
+    Return None if the section is not such a log. The log is separated because it can quote commands of the start
+    script, which must not be mistaken for commands that an operator ran.
     """
     if " logs " not in section.command or (match := _COLLECTED_LINES.match(section.text)) is None:
         return None
@@ -49,9 +51,9 @@ def split_collected_log(section: CommandSection) -> tuple[CommandSection, Comman
 
 
 def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[PastedLog]:
-    """Yield one log for each ovn-central pod in ``section``.
+    """Yield the startup failures in ``section``, as one log for each ovn-central pod.
 
-    A container log without failures counts too, so that ovnswap does not ask for it again.
+    A container log without failures is also yielded, so that ovnswap does not ask the user for that log again.
     """
     is_container_log = _LOG_COMMAND.search(section.command) is not None and CENTRAL in section.command
     is_other_log = _LOG_FILE.search(section.command) or _RUNTIME_LOG_COMMAND.search(section.command)
@@ -69,7 +71,8 @@ def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[P
             lines.setdefault(current, []).append((number, line))
     for pod, own in (lines or {current: []}).items():
         failed = [(number, line) for number, line in own if find_start_failures(line)]
-        # An unnamed log stands for every pod, so stray lines next to named logs must not count as one.
+        # A log without a pod name is later taken to apply to every pod. If other logs here have names, unnamed lines
+        # without a failure are only stray text, so do not yield them.
         if failed or (is_container_log and (pod or len(lines) < 2)):
             failures = find_start_failures("\n".join(line for _, line in failed))
             host = command.host if is_other_log and not is_loop(section.command) else ""
@@ -77,7 +80,10 @@ def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[P
 
 
 def resolve_pod_logs(logs: Iterable[PastedLog], place: NodeResolver) -> Iterator[tuple[PastedLog, str]]:
-    """Yield each log with its node, or with "" if that is unknown. Skip old pods and nodes without ovn-central."""
+    """Yield each log with the name of its node, or with "" if the node is unknown.
+
+    Skip the logs of pods that are not in the pod listing, and of nodes that do not run ovn-central.
+    """
     for log in logs:
         node = place.by_pod.get(log.pod) if log.pod else place.by_address.get(log.host, "")
         if node is not None and (not node or node in place.by_pod.values()):
@@ -92,10 +98,11 @@ def has_no_container(section: CommandSection, command: ParsedCommand) -> bool:
 def report_stopped_containers(
     reports: Sequence[Report], pods: Iterable[Pod], without_container: Sequence[str]
 ) -> tuple[Report, ...]:
-    """Add an error for each server whose container is not running, provided that no ovn-central pod is Ready.
+    """Return ``reports`` with an error added for each server whose container is not running.
 
-    A query could only fail, so the pod's status is as good as a response. ``without_container`` names the pods for
-    which an exec has shown this.
+    A status query to such a server could only fail, so the user does not need to provide one. A container is known to
+    be stopped from its pod's status, or from a failed ``kubectl exec`` into one of the pods ``without_container``.
+    Nothing is added if any ovn-central pod is Ready or any server returned a status.
     """
     central = [pod for pod in pods if pod.app == CENTRAL and pod.active and pod.node]
     if any(pod.ready for pod in central) or any(report.status is not None for report in reports):

@@ -35,11 +35,17 @@ _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
 _CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
 """A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
 _HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*)(?: (?P<database>nb|sb))?")
-"""The heading above each server's response in a loop, as in harness.procedures.steps.command_lines.every_status."""
+"""Matches the ``pod/NAME`` heading above each server's response, in a shell loop that queries all servers.
+
+``harness.procedures.steps.command_lines.every_status`` suggests such a loop.
+"""
 MAX_WRAPPED_ROWS = 6
 """The maximum number of terminal rows for one wrapped status line."""
 MIN_TERMINAL_WIDTH = 54
-"""The length of the ``Server ID:`` line of every status. If all lines are shorter, the terminal wrapped it."""
+"""The length of the ``Server ID:`` line, which every status has.
+
+If all lines of a pasted status are shorter, a narrow terminal has wrapped it.
+"""
 
 
 class NumberedLine(NamedTuple):
@@ -74,7 +80,11 @@ class StatusResponse:
 
 @dataclass(frozen=True, slots=True)
 class StorageStatus:
-    """A response to ``ovsdb-server/get-db-storage-status``. ``of_anybody`` is true if the server is unknown."""
+    """A response to ``ovsdb-server/get-db-storage-status``.
+
+    ``words`` is the reported status, which is "ok" or an error. ``of_anybody`` is true if it is unknown which server
+    responded.
+    """
 
     source: InputLocation
     database: Database
@@ -165,7 +175,7 @@ def _end(lines: list[NumberedLine], position: int) -> int:
             return at + 1
         if servers and line and not any(part in line for part in _PARTS):  # The line is not a server entry.
             before = lines[at - 1]
-            # It is not the continuation of a wrapped entry either.
+            # The status ends here, unless this line continues a server entry that the terminal wrapped.
             if is_line_start(line) or not (before.is_widest and is_whole_line(before.text + line)):
                 return at
         servers = servers or line == "Servers:"
@@ -173,10 +183,11 @@ def _end(lines: list[NumberedLine], position: int) -> int:
 
 
 def _block(lines: list[NumberedLine], name: int, end: int) -> tuple[int, list[NumberedLine]]:
-    """Return the first line number and the lines of the ``cluster/status`` output whose ``Name:`` is at index ``name``.
+    """Return the number of the first line of one ``cluster/status`` output, and all of its lines.
 
-    The first line of a status is the server's nickname, which users often omit when copying. It is restored from the
-    server ID prefix, which it equals unless the server has a ``unix:`` address.
+    ``name`` is the index of its ``Name:`` line in ``lines``, and ``end`` is the index after its last line. A status
+    starts with the server's short name, above ``Name:``. Users often omit that line when copying, so it is restored
+    from the first four digits of the server ID. The two are equal unless the server has a ``unix:`` address.
     """
     block = [line for line in lines[name:end] if line.text]
     above = next((lines[n] for n in range(name - 1, -1, -1) if lines[n].text), NumberedLine(0, "", False))
@@ -251,7 +262,8 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
         )
         return
     for source, message in storage_lines:
-        if message.startswith("ovsdb error"):  # The output comes from a loop, or its command is missing.
+        # The server is unknown, because the output comes from a loop or its command was not pasted.
+        if message.startswith("ovsdb error"):
             names = mentioned_databases(section.command)
             yield from (
                 StorageStatus(source, db, message, "", "", of_anybody=True) for db in DATABASES if db.value in names
@@ -284,7 +296,7 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
 
 def _named_errors(section: CommandSection) -> Iterator[StatusResponse]:
     heading, queried = None, mentioned_databases(section.command)
-    # A heading without a database is valid only in a loop that queries the status of one database.
+    # A `pod/NAME` heading may omit the database only in a loop that queries the status of a single database.
     default = min(queried) if is_loop(section.command) and "/status" in section.command and len(queried) == 1 else ""
     for number, raw in section.lines():
         line = strip_line_prefixes(raw, lambda candidate: _HEADING.fullmatch(candidate) is not None)
@@ -327,8 +339,9 @@ def _missing_parts(status: MemberStatus) -> Iterator[str]:
         yield f"it has Role: leader, but Leader: {status.leader}"
     if missing := _unlisted(status):
         yield f"Servers: lacks {', '.join(missing)}"
-    # A server has a connection, possibly a broken one, to every configured address (raft_open_conn()). Connections that
-    # it used to join may still be named 0000.
+    # A server lists an outgoing connection, possibly a broken one, to every other member (raft_open_conn()). A missing
+    # connection therefore means a truncated line. A connection that was used to join may still be named 0000, so each
+    # of those can stand for any one member.
     out = [item.nickname for item in status.connections if item.outgoing]
     reached = {status.address, *(entry.address for entry in status.servers if entry.nickname in out)}
     addresses = {entry.nickname: entry.address for entry in status.servers if entry.address not in reached}
@@ -337,6 +350,7 @@ def _missing_parts(status: MemberStatus) -> Iterator[str]:
     if own := next((entry for entry in status.servers if entry.is_self and entry.address != status.address), None):
         yield f"Address: is {status.address}, but Servers: lists this server at {own.address}"
     # If a leader knows a server's match index, it also knows the time of its last message (raft_handle_append_reply()).
+    # An entry that has only the index was therefore truncated.
     truncated = [
         server.nickname
         for server in status.servers
@@ -349,10 +363,11 @@ def _missing_parts(status: MemberStatus) -> Iterator[str]:
 
 
 def _unlisted(status: MemberStatus) -> tuple[str, ...]:
-    """Return the servers that have an outgoing connection but are missing from ``Servers:``.
+    """Return the servers that must be members but are missing from the ``Servers:`` list, which was then truncated.
 
-    Return ``("self",)`` if a leader does not list itself. A server connects only to configured servers, except during a
-    join or removal. Incoming connections are ignored because any server may connect (raft_conn_should_stay_open()).
+    A server opens connections only to members, and to servers that are being added or removed. Any other target of an
+    outgoing connection is therefore missing. Incoming connections prove nothing, because any server may connect
+    (raft_conn_should_stay_open()). Return ``("self",)`` if a leader does not list itself.
     """
     known = {entry.nickname for entry in status.servers}
     known |= {server.nickname for server in (*status.adding, *status.removing)}

@@ -13,10 +13,11 @@ from harness.cluster.symptoms import Symptom, SymptomKind
 
 
 def find_second_network(responses: Sequence[StatusResponse], pods: Sequence[PodRow]) -> list[Symptom]:
-    """Return a symptom for each node whose server is in a working cluster that uses none of the pods' addresses.
+    """Return a symptom for each node whose server uses a second network for Raft, instead of its pod's address.
 
-    The symptom's ``line`` is the server's Raft address. A leader that is in contact with another member shows that
-    these addresses work. After the nodes' addresses change, servers also report other addresses, but have no leader.
+    The symptom's ``line`` is the server's Raft address. No pod may have any of the cluster's Raft addresses, and the
+    server must have a leader. The leader shows that these addresses work. This distinguishes a second network from
+    nodes whose addresses have changed, where the servers also report other addresses but cannot elect a leader.
     """
     ready = {row.pod.name: row.pod for row in pods if row.pod.ready and row.pod.node and row.pod.address}
     addresses = {row.pod.address for row in pods}
@@ -36,7 +37,7 @@ def find_second_network(responses: Sequence[StatusResponse], pods: Sequence[PodR
 
 
 def describe_second_network(symptom: Symptom, nodes: Sequence[Node]) -> tuple[str, str, str]:
-    """Return the problem, cause and fix with which plans are refused."""
+    """Return the problem, cause and fix for the error that refuses a plan because Raft uses a second network."""
     address = next(node.address for node in nodes if node.name == symptom.node)
     seen = f"Raft uses a second network: the server on {symptom.node} has {symptom.line}, and its pod has {address}"
     return seen, SUPPORTED_MODE, "change the membership manually, using the addresses that cluster/status shows"

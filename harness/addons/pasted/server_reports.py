@@ -1,4 +1,4 @@
-"""Build one report per server, from its own response or from what its peers report about it."""
+"""Determine each database server's state, from its own response or from what its peers report about it."""
 
 from __future__ import annotations
 
@@ -25,17 +25,19 @@ class NodeResolver:
         status = answer.status if isinstance(answer, StatusResponse) else None
         address = host_of(status.address) if status is not None else ""
         known = self.by_pod.get(answer.pod) or self.by_address.get(address)
-        # Only ovn-appctl itself is certain to query a server on the host in the prompt.
+        # Trust the host name in the shell prompt only for a direct ovn-appctl call, which always queries a local
+        # server.
         is_local = re.match(r"(?:sudo )?ov[ns]-appctl ", answer.source.command) is not None
         on_host = self.by_address.get(answer.host, "")
         return known or (on_host if is_local else "") or address or on_host
 
 
 def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Report, ...]:
-    """Return one report per server, as determined by :func:`resolve_reports`.
+    """Return one :class:`Report` per server, which holds its Raft status or error, from the responses ``answers``.
 
-    Servers that were not queried are included if their peers hear from them. Errors from unknown servers are skipped.
-    Raise :class:`harness.errors.BadInput` if two responses conflict and their order is unknown.
+    :func:`resolve_reports` chooses between conflicting responses. A server that was not queried is included if its
+    peers have heard from it recently. Errors from unknown servers are skipped. Raise :class:`harness.errors.BadInput`
+    if two responses conflict and their order is unknown.
     """
     statements = [
         Statement(
@@ -51,7 +53,10 @@ def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Rep
 def superseded_errors(
     answers: Sequence[StatusResponse], held: Sequence[Report], place: NodeResolver
 ) -> list[StatusResponse]:
-    """Return the error responses in ``answers`` from servers that the leader has heard from since the error."""
+    """Return the errors in ``answers`` that are outdated, because the leader has heard from that server since.
+
+    ``held`` is the result of :func:`reports`, which marks the status of such a server as derived from its peers.
+    """
     heard = {(item.database, item.node) for item in held if item.derived}
     return [item for item in answers if item.status is None and (item.database, place.resolve(item)) in heard]
 
@@ -61,12 +66,12 @@ def with_storage(
 ) -> tuple[Report, ...]:
     """Return ``reports`` with the storage statuses that were queried separately from ``cluster/status``.
 
-    A storage status is skipped if a response in ``answers`` includes a newer one. A server that is known only by its
-    damaged storage gets its own report.
+    A storage status is skipped if a response in ``answers`` includes a newer one. If the only information about a
+    server is that its storage is damaged, a report is added for it.
 
-    A storage status without a server name is attributed to the leader, because ``kubectl ko`` queries the pod with the
-    leader label. Another server may have been the leader then, so a later healthy status of the current leader does not
-    clear such damage. Only a later check of the same kind does.
+    A storage status without a server name is attributed to the current leader, because ``kubectl ko`` queries the pod
+    with the leader label. However, another server may have been the leader at that time. A later healthy status from
+    the current leader therefore does not clear such damage. Only another storage query without a server name does.
     """
     leaders = {item.database: item.node for item in reports if item.status is not None and item.status.is_leader}
     latest: dict[tuple[Database, str], StorageStatus] = {}
@@ -94,7 +99,8 @@ def with_storage(
                 place.resolve(item) for item in storage if item.database is database and _is_later(item, storage_status)
             }
             if later.issuperset(item.node for item in reports if item.database is database) and later:
-                del latest[database, ""]  # Every server has been queried since.
+                # Every server's storage has been queried since this result from an unknown server, so it is outdated.
+                del latest[database, ""]
     merged = []
     for report in reports:
         storage_status = latest.pop((report.database, report.node), None) if report.status is not None else None

@@ -20,7 +20,10 @@ MAX_EXCERPT_LENGTH = 160
 
 
 class ClassifiedRemarks(NamedTuple):
-    """The changes and faults that are still relevant (``remarks``) or superseded by later output (``earlier``)."""
+    """The lines of the input that show a change or a fault, split by whether they still matter.
+
+    ``remarks`` holds those that are still relevant. ``earlier`` holds those that later output has superseded.
+    """
 
     remarks: tuple[Remark, ...]
     earlier: tuple[InterleavedLine, ...]
@@ -29,10 +32,11 @@ class ClassifiedRemarks(NamedTuple):
 def classify_remarks(
     facts: PastedFacts, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[StatusResponse]
 ) -> ClassifiedRemarks:
-    """Classify the changes and faults that concern the databases, ``nodes`` or ``pods`` as relevant or superseded.
+    """Decide which changes and faults in the input are still relevant, and which later output has superseded.
 
-    Errors from pods that are not Ready are skipped, because findings cover them. ``overruled`` lists the errors of
-    servers that the leader has heard from since.
+    Only lines that concern the databases, ``nodes`` or ``pods`` are considered. Errors from pods that are not Ready are
+    skipped, because those pods get their own findings. ``overruled`` lists the errors of servers that the leader has
+    heard from since.
     """
     outputs = {
         db.value: [item.source for item in facts.answers if item.database is db and item.status] for db in DATABASES
@@ -45,7 +49,7 @@ def classify_remarks(
         item for item in facts.troubles if item.pod not in unready and (not item.about or named.search(item.about))
     ]
     for row in facts.workloads if not unready and outputs[PODS] else ():
-        # This contradicts the pod listing, in which all pods are Ready.
+        # The pod listing shows only Ready pods. Report a workload table that contradicts it with missing replicas.
         if row.name == CENTRAL and row.ready < row.replicas:
             fault_lines.append(InterleavedLine(row.source, f"{CENTRAL} {row.ready}/{row.replicas}", frozenset({PODS})))
         elif row.replicas and not row.ready:

@@ -21,7 +21,10 @@ _CRASH = re.compile(
     r"\|EMER\||\bpid \d+ died\b|\bassertion .* failed|segfault at|Segmentation fault|core dumped|Killed process \d+"
 )
 _NORTHD_DOWN = re.compile(r"probe failed:.*ovn-northd is not running|\bnorthd leader not exists")
-"""Other evidence that ovn-northd is down. ovn-ctl also prints "ovn-northd is not running" on every normal start."""
+"""Matches messages, other than crashes, which show that ovn-northd is down.
+
+"ovn-northd is not running" counts only in a failed probe, because ovn-ctl also prints it on every normal start.
+"""
 
 
 class SymptomLine(NamedTuple):
@@ -57,7 +60,10 @@ def find_symptom_lines(section: CommandSection, command: ParsedCommand) -> Itera
 def resolve_symptoms(
     lines: Sequence[SymptomLine], answers: Sequence[StatusResponse], place: NodeResolver
 ) -> list[Symptom]:
-    """Return the last symptom of each kind, node and database, unless a status supersedes it."""
+    """Return the last symptom in ``lines`` for each combination of kind, node and database.
+
+    A missing leader label is omitted if ``answers`` has a newer status of that database.
+    """
     latest: dict[tuple[SymptomKind, str, str, bool], Symptom] = {}
     for item in lines:
         if item.kind is SymptomKind.NO_LEADER_LABEL and not _outdates_statuses(item, answers):
@@ -70,10 +76,10 @@ def resolve_symptoms(
 
 
 def _outdates_statuses(item: SymptomLine, answers: Sequence[StatusResponse]) -> bool:
-    """Return whether the plugin's reply may be newer than every status of its database.
+    """Return whether ``item``, a "leader not exists" reply of ``kubectl ko``, may be newer than all statuses.
 
-    If the order is unknown, statuses from several servers count as newer, because ovnswap asks for them after this
-    reply.
+    If the order is unknown and there are statuses from several servers, the statuses count as newer. That is because
+    ovnswap reacts to this reply by asking the user to query every server.
     """
     statuses = [answer for answer in answers if answer.database.value == item.database and answer.status is not None]
     orders = [item.source.moment.order(answer.source.moment) for answer in statuses]

@@ -1,6 +1,7 @@
 """Split a terminal log into commands and their output, and track the source location of each fact.
 
-Input without commands forms one section. Output is recognized by its content, never by the command alone.
+A section is one command with its output. Input without commands forms a single section. Output is recognized by its
+content, never by the command alone.
 """
 
 from __future__ import annotations
