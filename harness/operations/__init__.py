@@ -3,8 +3,9 @@
 Start with :mod:`.changes`, whose functions are the public API that the commands call too. They report progress through
 :mod:`.callbacks` and return a :mod:`.result`. Nothing in this package prints, prompts or exits.
 
-:mod:`.apply` takes the lock and prepares a plan, :mod:`.execution` runs it, and :mod:`.stop_control` stops it at a safe
-point. :mod:`.history` reads the records of earlier runs.
+:mod:`.apply` takes the lock and prepares a plan, and :mod:`.execution` runs it. :mod:`.stop_control` stops it at a safe
+point, which is a point between two steps at which the cluster can safely stay indefinitely. :mod:`.history` reads the
+records of earlier runs.
 
 :mod:`.unattended` makes a change safe for a Job to retry, and :mod:`.own_node` keeps a pod from removing its own node.
 

@@ -49,12 +49,15 @@ TRANSIENT_CHECKS = (
     "no-connection",
     access.EXEC_FAILED,
 )
-"""The IDs of the checks whose refusals may be transient."""
+"""The IDs of the preflight checks that can fail temporarily, for example during an election or a pod restart."""
 SETTLE_TIMEOUT = 90.0
-"""Seconds that a resumed run waits for the refusals in :data:`TRANSIENT_CHECKS` to clear."""
+"""Seconds that a resumed run waits for the preflight checks in :data:`TRANSIENT_CHECKS` to pass."""
 
 RESTART_BACKOFF = 300.0
-"""The longest restart back-off in seconds. A resumed run waits this much longer for a member that it added."""
+"""The kubelet's longest CrashLoopBackOff delay, in seconds.
+
+If the pod of the joining member keeps restarting, a resumed run waits this much longer for it.
+"""
 
 REQUIRED_ROLES = ("observe", "operate", "clean")
 
@@ -77,7 +80,7 @@ class LockedCluster:
     _settings: RunSettings
     _callbacks: Callbacks
     _pods: ExitStack = field(default_factory=ExitStack)
-    """Deletes the helper pods that a plan keeps running."""
+    """The cleanup stack that deletes the helper pods, through which a plan accesses the nodes' database files."""
 
     @property
     def was_stopped_by_signal(self) -> bool:
@@ -95,10 +98,15 @@ class LockedCluster:
     ) -> RunOutcome:
         """Build the plan for ``request``, have the operator confirm it, and run it.
 
-        The plan must match ``saved_plan``, if given. ``should_stop`` decides before each step whether to stop, and
-        ``until`` describes that condition. Transient refusals after an interrupted run, such as an election, are
-        retried for ``timeout`` seconds. ``back`` records the run as a rollback. Raises :class:`DryRunFinished` in a dry
-        run.
+        Raises :class:`DryRunFinished` in a dry run.
+
+        Args:
+            saved_plan: A plan that the new plan must match.
+            should_stop: A callback that decides before each step whether to stop.
+            until: A human-readable description of the condition that ``should_stop`` checks.
+            timeout: Seconds to wait for preflight checks that fail temporarily, as during an election. It is set when
+                continuing an interrupted run.
+            back: Whether to record the run as a rollback.
         """
         from harness.executors.kube import ovsdb_commands, pod_exec
 
@@ -169,7 +177,8 @@ class LockedCluster:
             if self._settings.rehearsal is not None:
                 require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, notify=notify)
             check_release(plan, view)
-            # A partially applied change should proceed as far as it can, unless it would stop ovn-central.
+            # Test in advance that exec and helper pods work. Skip this when continuing an earlier run, because a
+            # partially applied change should get as far as it can. A plan that stops ovn-central is always tested.
             is_probed = not plan.refusals and (stops_central(plan) or not (timeout or until))
             probes = check_capabilities(self.executor, plan, view, files) if is_probed else []
             if self._settings.dry_run:
@@ -179,7 +188,8 @@ class LockedCluster:
             # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]
             is_confirmed = callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
-            if not is_confirmed and not plan.refusals:  # The runner rejects a refused plan, with its reasons.
+            # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
+            if not is_confirmed and not plan.refusals:
                 raise Interrupted("not confirmed", why="nothing was changed", todo="rerun the command to try again")
             if (
                 not timeout
@@ -190,7 +200,7 @@ class LockedCluster:
             notify("the cluster changed while waiting for confirmation, so the plan is being rebuilt")
 
     def _wait_for_known_state(self, request: PlanRequest, deadline: float) -> ClusterView:
-        """Poll until the state is known or the deadline passes. Exec can fail briefly while pods restart."""
+        """Return a cluster view once the servers can be queried, or at ``deadline``. Exec can fail during restarts."""
         view = self.executor.view()
         if (unknown := access.unknown_state(view, request.gone)) is not None and self.executor.now() < deadline:
             self._callbacks.on_message(
@@ -207,7 +217,8 @@ class LockedCluster:
         deadline, has_notified = self.executor.now() + timeout, False
         while True:
             files = cache(self.executor.files)
-            # Retry once. Files are read after the poll, so new writes can make them appear ahead of the leader.
+            # The LAST-COPY check fails if a file is ahead of the leader. Files are read after the leader's status, so
+            # new writes can cause a false failure. Plan a second time in that case.
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
                 view = with_backups(view, self.lock.runs)
@@ -233,7 +244,7 @@ def lock_cluster(
 ) -> Iterator[LockedCluster]:
     """Open the journal, connect to the cluster, check permissions, and hold the lock until the block ends.
 
-    See :meth:`LeaseLock.acquire` for ``outwait_holder``.
+    With ``outwait_holder``, wait for one lease duration if the lock is held, and take it over unless it is renewed.
     """
     settings, notify = settings.with_run_id(), callbacks.on_message
     path = settings.journal_path
@@ -269,14 +280,17 @@ def acquire_lock(
 
 
 def check_release(plan: Plan, view: ClusterView) -> None:
-    """Run safety checks before a plan changes a real cluster. Kube-OVN's documented procedure has none of its own.
+    """Raise :class:`Refused` if ``plan`` is unsafe for this real cluster, even if it has no preflight checks.
 
-    Raise :class:`Refused` for a blocking finding that the plan does not fix, or an unmet assumption of the plan. Also
-    refuse to remove a label that the platform restores, or to kick before updating NODE_IPS on a release that then
-    deletes the database.
+    Kube-OVN's documented procedure has no checks of its own. Such a plan is refused if ``ovnswap status`` would report
+    a blocking problem, other than on the nodes being changed. Any plan is refused in these cases:
+
+    - It kicks a member before updating NODE_IPS, on a Kube-OVN release that then deletes the database.
+    - It removes a node label that the platform would restore.
+    - The cluster does not meet one of its assumptions.
     """
     target_addresses = [target.address for target in (plan.old, plan.new) if target is not None]
-    # A recovery fixes the findings that block other plans.
+    # Exempt a recovery, because its purpose is to fix the problems that block other plans.
     unchecked = not plan.checks and plan.verb != PlanVerb.RECOVER
     for finding in blocking_findings(view, target_addresses) if unchecked else ():
         check = finding.check

@@ -26,7 +26,10 @@ LEADER_TIMEOUT = 30.0
 """The time to wait for a leader with quorum, in seconds. An election must not fail a scheduled backup."""
 
 MAX_SHRINK_FACTOR = 2
-"""Retention keeps a backup in which nb or sb has more than this many times the rows of the new backup."""
+"""The factor by which a database must have shrunk for ovnswap to suspect data loss.
+
+An old backup is not deleted if its nb or sb has more than this many times as many rows as in the new backup.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +54,7 @@ class RetainReason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RetainedBackup:
-    """A backup that exceeds ``keep`` but was not deleted. ``message`` states the problem and the fix."""
+    """An old backup that ``--keep`` would delete, but that was kept. ``message`` states the problem and the fix."""
 
     path: Path
     reason: RetainReason
@@ -60,7 +63,10 @@ class RetainedBackup:
 
 @dataclass(frozen=True, slots=True)
 class BackupResult:
-    """A new, verified backup in ``directory``, and the outcome of retention. ``created`` is the API server's time."""
+    """A new, verified backup in ``directory``, and the old backups that were deleted or kept despite ``--keep``.
+
+    ``created`` is the time on the API server's clock.
+    """
 
     directory: Path
     created: datetime
@@ -114,7 +120,10 @@ def _create_backup(executor: KubernetesExecutor, store: BackupStore, notify: Cal
 
 
 def _wait_for_sources(executor: KubernetesExecutor, database: Database) -> tuple[ClusterView, dict[str, MemberStatus]]:
-    """Poll until :func:`select_sources` succeeds. Raise its error after :data:`LEADER_TIMEOUT`."""
+    """Wait until ``database`` has members that can be backed up. Return the view and their statuses by node.
+
+    Raises the error of :func:`select_sources` after :data:`LEADER_TIMEOUT`.
+    """
     deadline = executor.now() + LEADER_TIMEOUT
     while True:
         view = executor.view()
@@ -127,7 +136,7 @@ def _wait_for_sources(executor: KubernetesExecutor, database: Database) -> tuple
 
 
 def _save_database(executor: KubernetesExecutor, database: Database, notify: Callable[[str], None]) -> SavedDatabase:
-    """Try each suitable member until one provides a valid copy and is still suitable afterwards."""
+    """Copy ``database`` from each caught-up member in turn, until a copy is valid and its member is still caught up."""
     view, sources = _wait_for_sources(executor, database)
     failures = []
     for node, before in sources.items():

@@ -1,8 +1,8 @@
 """The directory in which ``ovnswap backup`` keeps the backups of one cluster.
 
-A backup is a subdirectory ``backup-NUMBER-TIME`` that contains exactly the files of nb and sb. It gets that name and
-loses it by an atomic rename, so an incomplete backup never has it. Backups are ordered by NUMBER, because clocks can go
-backwards.
+A backup is a subdirectory ``backup-NUMBER-TIME`` that contains exactly the files of nb and sb. Backups are created and
+deleted in a staging directory, and moved by an atomic rename. A directory with that name is therefore always complete.
+Backups are ordered by NUMBER, because clocks can go backwards.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class BackupStore:
         """The directory for files that are being downloaded or deleted."""
 
     def list_backups(self) -> list[Path]:
-        """Return the backups from oldest to newest, without those to which files were added or that lack a file."""
+        """Return the backups from oldest to newest. Skip directories that do not hold exactly the nb and sb files."""
         return [path for _, path in self._list_numbered() if _has_only_database_files(path)]
 
     def publish(self, files: Mapping[Database, Path], time: datetime) -> Path:
@@ -52,7 +52,7 @@ class BackupStore:
         return backup
 
     def delete(self, backup: Path) -> None:
-        """Delete a backup. It is renamed first, so that an interruption cannot leave part of it under its name."""
+        """Delete a backup. Move it to the staging directory first, so that an interruption leaves no partial backup."""
         shutil.rmtree(backup.rename(self.staging / backup.name))
 
     def _list_numbered(self) -> list[tuple[int, Path]]:
@@ -74,7 +74,8 @@ def open_store(directory: Path) -> Iterator[BackupStore]:
             raise BadInput(f"{path} is a symbolic link", why=why, todo="remove the link, then rerun this command")
     for path in (directory.parent, directory):
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
-    # The kernel releases this lock when the process dies. The file stays, because deleting it would allow two holders.
+    # The kernel releases this lock when the process dies. Never delete the lock file, because two processes could then
+    # lock different files with the same name.
     with open(os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), "rb", buffering=0) as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -30,7 +30,7 @@ class Proposal:
     executor: KubernetesExecutor
     """The cluster, for read-only use."""
     until: str = ""
-    """A description of the point at which an abort stops the plan. Empty if the whole plan will run."""
+    """A description of the point at which ``ovnswap abort`` stops the plan. Empty if the whole plan will run."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,15 +41,18 @@ class Callbacks:
     """
 
     confirm: Callable[[Proposal], bool]
-    """Decides whether a plan may run. It also receives refused plans for display, but those never run."""
+    """Decides whether a plan may run. Plans that failed a preflight check are passed too, but only for display."""
     on_message: Callable[[str], None] = ignore
     """Receives each human-readable message. It can be called from other threads and from a signal handler."""
     on_progress: Callable[[Progress], None] = ignore
-    """Receives each event of a step, unless ``create_reporter`` is set."""
+    """Receives the progress events of each step, such as started and done, unless ``create_reporter`` is set."""
     confirm_step: Callable[[str], bool] | None = None
-    """Answers the question before each step if ``Conditions.ask`` is set. False stops at the next safe point."""
+    """Confirms each step that changes the cluster, if ``StopConditions.ask`` is set.
+
+    It receives the prompt. If it returns False, the run stops at the next safe point.
+    """
     create_reporter: Callable[[Plan, RunControl, ClusterView, Path], Reporter] | None = None
-    """Creates a live display from the plan, its control, the initial view and the path of the journal."""
+    """Creates a live display from the plan, the object that stops the run, the initial view and the journal's path."""
     read_receipt: Callable[[Path], str] = read_receipt_file
     """Reads the rehearsal result file that ``RunSettings.rehearsal`` names, and returns its text."""
 

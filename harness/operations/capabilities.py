@@ -1,6 +1,7 @@
-"""Prove before the first change that a real cluster allows the execs and helper pods that a plan needs.
+"""Test before the first change that a real cluster allows the execs and helper pods that a plan needs.
 
-RBAC reviews do not cover admission policies, quotas or a kubelet that cannot be reached.
+A helper pod is a temporary pod that mounts a node's database directory. Checking RBAC permissions is not enough,
+because admission policies, quotas or an unreachable kubelet can still block the plan.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ def helper_nodes(plan: Plan, view: ClusterView, inspect_files: FileInspector) ->
 def check_capabilities(
     executor: KubernetesExecutor, plan: Plan, view: ClusterView, inspect_files: FileInspector
 ) -> list[Check]:
-    """Try exec and dry-run the plan's helper pods. Nothing is created."""
+    """Test exec in the pods that ``plan`` uses, and submit its helper pods as dry runs. Return the check results."""
     checks = [_check_exec(executor, f"app={CENTRAL}", executor.installation.container, view)]
     if any(isinstance(step, steps.ResetAgents) for step in plan.steps):
         from harness.executors.kube.executor import OVS_CONTAINER

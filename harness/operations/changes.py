@@ -49,8 +49,9 @@ def apply_change(
 ) -> ChangeResult:
     """Plan ``request`` for the cluster's current state and run it, like ``ovnswap apply``.
 
-    If ``request`` is a saved plan, it must still match the cluster. Otherwise, ``expected`` is called once the lock is
-    held, and can return a plan that the new one must match. A mismatch raises :class:`PlanStale`.
+    If ``request`` is a saved plan, it must still match the cluster. For any other request, the callback ``expected`` is
+    called once the lock is held. If it returns a plan, the new plan must match it. A mismatch raises
+    :class:`PlanStale`.
     """
     plan_request = replace(PlanRequest.from_plan(request), saved=request) if isinstance(request, Plan) else request
     validate_request(plan_request)
@@ -92,6 +93,7 @@ def resume_change(
 ) -> ChangeResult:
     """Finish the interrupted or stopped run that the cluster or ``journal`` records, like ``ovnswap resume``.
 
+    ``procedure``, ``accept_stall`` and ``mend`` correspond to ``--procedure``, ``--accept-stall`` and ``--reconcile``.
     Raises :class:`NothingToDo` if no such run is recorded.
     """
     notify = callbacks.on_message
@@ -125,9 +127,11 @@ def abort_change(
     accept_stall: bool = False,
     mend: bool = False,
 ) -> ChangeResult:
-    """Bring the last run to a safe point, or roll it back if ``back`` is set, like ``ovnswap abort``.
+    """Continue the last run until it is safe to stop, or roll it back if ``back`` is set, like ``ovnswap abort``.
 
-    A run that still holds the lock is only asked to stop. Raises :class:`NothingToDo` if no unfinished run is recorded.
+    A run that still holds the lock is only asked to stop. ``procedure``, ``accept_stall`` and ``mend`` correspond to
+    ``--procedure``, ``--accept-stall`` and ``--reconcile``. Raises :class:`NothingToDo` if no unfinished run is
+    recorded.
     """
     if request_stop(cluster, callbacks.on_message, back=back):
         return ChangeResult(ResultKind.STOP_REQUESTED)
@@ -261,7 +265,9 @@ def require_health(locked: LockedCluster) -> None:
 
 
 def request_to_continue(record: RunRecord, procedure: str | None, command: str) -> PlanRequest:
-    """Return the request that continues a recorded run. ``procedure`` is the value of ``--procedure`` for ``command``.
+    """Return the plan request that continues the run in ``record``.
+
+    ``procedure`` is the value of ``--procedure``, and ``command`` is the subcommand to suggest in error messages.
 
     A custom procedure named in the record is never imported. Otherwise, anyone who can edit the Lease or the journal
     could run code on this machine.

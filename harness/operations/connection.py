@@ -32,7 +32,7 @@ class ClusterRef:
     def connect(
         self, *, backups: Path | None = None, changes: bool = False
     ) -> AbstractContextManager[KubernetesExecutor]:
-        """Connect for the duration of a ``with`` block. ``changes`` allows the creation of helper pods.
+        """Connect for the duration of a ``with`` block. If ``changes`` is set, helper pods may be created on nodes.
 
         Raises :class:`BadInput` if the context or the UID is missing, or if the context leads to another cluster.
         """
@@ -52,15 +52,19 @@ def describe_cluster(executor: KubernetesExecutor) -> str:
 
 
 def read_lock(executor: KubernetesExecutor) -> tuple[LeaseHolder | None, tuple[RunRecord, ...]]:
-    """Return the current or most recent holder of the lock, and the recorded runs from oldest to newest."""
+    """Return the holder of the lock, even if its Lease has expired, and the recorded runs from oldest to newest.
+
+    The holder is None if the lock was released.
+    """
     from harness.executors.kube import lease
 
     return lease.read_holder_and_runs(executor.api, executor.installation.namespace)
 
 
 def inspect_files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:
-    """Inspect the files on up to :data:`MAX_INSPECTED_NODES` nodes, ovn-central's first, using pods that already run
-    there.
+    """Inspect the database directories of up to :data:`MAX_INSPECTED_NODES` nodes, and return the results by node.
+
+    Nodes with ovn-central's pod or label come first.
     """
     pods = {pod.node for pod in view.pods_of(CENTRAL)}
     key = view.label[0]

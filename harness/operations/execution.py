@@ -44,7 +44,8 @@ def run(
 ) -> RunOutcome:
     """Run ``plan`` and check the end state. An error that ends the run is returned in the outcome's ``error``.
 
-    The end state is not checked if the plan has refusals. On a real cluster, it is only checked if the plan completed.
+    The end state is not checked if the plan failed its preflight checks. On a real cluster, it is only checked if the
+    plan completed.
     """
     start_time, started, recorder = utc_now(), lab.executor.now(), RunRecorder(journal.record_without_timestamp)
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None

@@ -31,7 +31,7 @@ Event = Mapping[str, Any]
 LOG_LINES = 40
 """The number of lines to read from the log of a crashed container."""
 SCRIPT_COMMAND = "sh plan.sh"
-"""The ``command`` value in the records that a plan's script writes."""
+"""The ``command`` value of a run record that was written by an exported shell script (``plan -f plan.sh``)."""
 
 
 def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanRequest:
@@ -67,7 +67,8 @@ def inspect_cluster(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str
     view = executor.view()
     files = connection.inspect_files(executor, view)
     if any(copies_ahead(view, database, all_copies(view, files)) for database in DATABASES):
-        view = executor.view()  # Poll again, because the files include writes made after the first poll.
+        # A file appears to be ahead of the leader. The files were read later than the view, so refresh the view.
+        view = executor.view()
     return with_backups(_with_logs(executor, view), connection.read_lock(executor)[1]), files
 
 
@@ -102,7 +103,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     record = run_record.unfinished(runs)
     if record is None:
         return None
-    # The script holds no lock, so there is no way to detect that it has exited.
+    # An exported script holds no lock, so ovnswap cannot tell whether it is still running or was killed.
     if record.command == SCRIPT_COMMAND and record.state == RUNNING:
         step = record.step.partition("/")[0]
         alternative = f"or, if the script was killed:  {SCRIPT_COMMAND} {step}"
@@ -111,7 +112,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         )
     option = procedure_option(record.procedure)
     try:
-        # A Python procedure is not imported here. It has the preflight checks of the guarded procedure.
+        # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead,
+        # which has the same preflight checks.
         plan = (build_reference_plan if option else build_plan)(PlanRequest.from_record(record), view, executor.files)
         timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
         can_resume = not plan.refusals and not any(step.pending(view) for step in timed_out)
@@ -130,7 +132,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
 def last_unfinished_run(work: LockedCluster) -> RunRecord:
     """Return the run to resume or roll back. Raises :class:`NothingToDo` if the cluster has recorded none."""
     record = run_record.unfinished(work.lock.runs)
-    # ``status`` hides an open run with no work left. If later runs exist, the operator cannot be referring to it.
+    # Ignore an older unfinished run whose work is already done. ``ovnswap status`` does not show that run, so the
+    # operator cannot mean it.
     if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
         record = None
     if record is None:
@@ -168,7 +171,7 @@ _REQUIRED_KEYS = {
     "server": {"at", "database", "node", "host", "role", "term", "sid", "members"},
     "margin": {"at", "database", "servers"},
 }
-"""The keys that these events have in every release. A line without one of them was truncated or edited."""
+"""The keys that each type of journal event has in every release. An event without them was truncated or edited."""
 
 
 def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
@@ -187,9 +190,10 @@ def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
 
 
 def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProxyType({})) -> RunRecord | None:
-    """Return the record of the last run in a journal's ``events``.
+    """Return the record of the last run in ``events``, which were read from the journal ``path``.
 
-    Return None if no run started, or if neither the journal nor the defaults in ``untold`` identify its nodes.
+    ``untold`` supplies default values for the record fields that the journal lacks. Return None if no run started, or
+    if required fields, such as the operation and its node, are still missing.
     """
     starts = [index for index, event in enumerate(events) if event["event"] == "run"]
     if not starts:
@@ -197,9 +201,8 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
     start_event, after = events[starts[-1]], events[starts[-1] + 1 :]
     defaults = {"run_id": path.parent.name, "journal": str(path), "began": start_event.get("time", "")}
     values = {**defaults, **untold, **start_event}
-    if (
-        "verb" not in start_event
-    ):  # Journals of the first release have no verb, so infer the request from the label steps.
+    # Journals of the first release do not name the operation, so infer it from the steps that label or unlabel a node.
+    if "verb" not in start_event:
         recorded_steps = [
             event["step"] for event in after if event["event"] == "step" and isinstance(event.get("step"), dict)
         ]

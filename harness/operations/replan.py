@@ -29,7 +29,7 @@ def replan(
     *,
     in_lab: bool = False,
 ) -> Plan:
-    """Return the plan for the cluster's current state, or the ``saved_plan`` plan if it still matches.
+    """Build the plan for the cluster's current state, or return ``saved_plan`` if that still matches the cluster.
 
     Raise :class:`PlanStale` if the cluster has changed since the plan was saved, or is a different cluster. The cluster
     is identified by its servers and by ``uid``, the UID of its kube-system namespace. With ``in_lab``, a lab that
@@ -91,10 +91,13 @@ def require_rehearsal(
     read: Callable[[Path], str],
     notify: Callable[[str], None],
 ) -> receipt.Receipt:
-    """Load the rehearsal receipt at ``path``, and check that it records a successful rehearsal of ``plan``.
+    """Load the result file (receipt) of ``ovnswap rehearse`` from ``path``, and check that ``plan`` passed.
 
-    Reports a warning if the rehearsal omitted fault types. Raises :class:`BadInput` if the receipt is for another plan,
-    and :class:`Refused` if :meth:`receipt.Receipt.shortfall` finds it insufficient.
+    ``min_coverage`` is the required coverage level. With ``every_fault``, all fault types must have been selected.
+    Otherwise, omitted fault types only cause a warning.
+
+    Raises :class:`BadInput` if the receipt is for another plan, and :class:`Refused` if the rehearsal did not pass or
+    covered too little.
     """
     with parsing_file(str(path)):
         loaded = receipt.load(read(path), str(path))
@@ -111,7 +114,7 @@ def require_rehearsal(
 
 
 def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
-    """Return advice on how to rehearse again, because the rehearsal receipt ``rehearsal_receipt`` is not sufficient."""
+    """Return advice on how to repeat a rehearsal that was insufficient, naming the limiting options to omit."""
     limits = ["--time-budget", "--runs"] * bool(rehearsal_receipt.incomplete_reason) + ["--faults"] * bool(
         rehearsal_receipt.omitted_faults
     )

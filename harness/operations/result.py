@@ -19,7 +19,7 @@ class ResultKind(StrEnum):
     NOTHING_TO_DO = "nothing-to-do"
     """The recorded run had no work left, and is now recorded as done."""
     SAFE_POINT = "safe-point"
-    """An abort left the cluster at a safe point."""
+    """An abort left the change incomplete, but in a state in which the cluster can safely stay."""
     STOP_REQUESTED = "stop-requested"
     """Another run holds the lock and was asked to stop. It may still be running."""
 

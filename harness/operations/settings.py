@@ -20,7 +20,8 @@ def new_run_stamp() -> str:
     """Return the unique part of a run ID: the time, the process ID and, if both repeat, a counter.
 
     Two runs must never share an ID, because the later run's record would replace the earlier one on the cluster.
-    The lock also identifies its holder by the ID. Every pod has the same process IDs, so a pod adds the microseconds.
+    The lock also identifies its holder by the ID. In a pod, the microseconds are added, because the processes of
+    different pods can have the same ID.
     """
     now = datetime.now(UTC)
     stamp = f"{now:%Y%m%d-%H%M%S}-{os.getpid()}" + (f"-{now:%f}" if "KUBERNETES_SERVICE_HOST" in os.environ else "")
@@ -43,22 +44,22 @@ class RunSettings:
     dry_run: bool = False
     """Whether to stop after a server-side dry run of the plan's patches."""
     no_writes: bool = False
-    """Whether to disable the probe that measures write stalls."""
+    """Whether to disable the periodic test writes that measure how long the databases stop accepting writes."""
     pace: Pace = field(default_factory=Pace)
     command: str = "Python API"
-    """The origin of the run, as shown in its record."""
+    """The command line or program that started the run, as shown by ``ovnswap history``."""
     run_id: str = ""
     """The ID in the journal and the lock. By default, each run gets a new one."""
 
     def with_run_id(self) -> RunSettings:
-        """Return these settings with a run ID."""
+        """Return these settings, with a newly generated ``run_id`` if none is set."""
         if self.run_id:
             return self
         return replace(self, run_id=f"kube-{new_run_stamp()}")
 
     @property
     def journal_path(self) -> Path:
-        """The journal of the run with this ID."""
+        """The path of the journal: ``journal`` if it is set, or else a file in this run's state directory."""
         return self.journal or state_directory() / self.run_id / "journal.jsonl"
 
 

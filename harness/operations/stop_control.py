@@ -1,4 +1,7 @@
-"""Stop a run at its next safe point because of a signal, a stop condition or the operator's request."""
+"""Stop a run at its next safe point because of a signal, a stop condition or the operator's request.
+
+A safe point is a point between two steps at which the cluster can safely stay indefinitely.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,10 @@ STOP_SIGNALS = {
 
 
 HISTORY_POLL_INTERVAL = 0.5
-"""The minimum interval between reads of the client's history, in seconds. It does not apply with ``--max-stall``."""
+"""The minimum interval between calculations of the longest write stall, in seconds.
+
+With ``--max-stall``, the stall is calculated at every status check instead.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +49,7 @@ class StopConditions:
         ask: Whether to request confirmation before each step that changes the cluster.
         stall: The longest acceptable write stall in seconds, or 0 for no limit.
         no_majority: Whether to stop if a database loses quorum.
-        finding: Whether to stop if a new blocking finding appears.
+        finding: Whether to stop if ``ovnswap status`` would report a new problem that blocks changes.
     """
 
     until: str = ""
@@ -56,7 +62,7 @@ class StopConditions:
 class RunControl:
     """Decides before each step whether the run continues.
 
-    Any thread can call :meth:`ask` to request a stop, which takes effect at the next safe point.
+    Any thread can call :meth:`request_stop`, which takes effect at the next safe point.
     """
 
     def __init__(
@@ -88,7 +94,7 @@ class RunControl:
         self.reason = ""
         """The reason for the requested stop, or "" if no stop was requested."""
         self.was_signaled = False
-        """Whether :attr:`reason` is a signal."""
+        """Whether the stop was requested by a signal, such as Ctrl-C."""
         self.number = 1
         """The number of the current step."""
         self._fingerprint: ClusterFingerprint | None = None
@@ -123,7 +129,7 @@ class RunControl:
         return f"the next safe point is after step {safe_point}, {clean(steps[-1].title)} ({len(steps)} remaining)"
 
     def next_safe_point(self) -> int | None:
-        """Return the number of the step after which the next safe point comes, or None if only the end is safe."""
+        """Return the number of the next step after which it is safe to stop, or None if only the end is safe."""
         return next((n for n in range(self.number, len(self._safe_points)) if self._safe_points[n]), None)
 
     def stop_status(self) -> str:
@@ -143,7 +149,7 @@ class RunControl:
         return f"not safe yet: Ctrl-C stops {stop_point}"
 
     def members_summary(self) -> str:
-        """Format the number of live members of each database at the latest poll."""
+        """Format the number of live members of each database in the latest cluster view."""
         if self.view is None:
             return ""
         standings = [(db.value, Forecast.from_view(self.view).standing(db)) for db in DATABASES]
@@ -180,7 +186,8 @@ class RunControl:
     def before(self, number: int, view: ClusterView) -> str:
         """Return the reason to stop before step ``number``, or "". See :class:`harness.runner.runner.StopControl`."""
         self._fingerprint = self._fingerprint or ClusterFingerprint.from_view(view)
-        # A recovery bootstraps a new cluster.
+        # A changed cluster ID means that the database was replaced during the run. Only a recovery does that on
+        # purpose.
         if self.plan.verb != PlanVerb.RECOVER and (mismatch := self._fingerprint.describe_cluster_id_change(view)):
             todo = "find out which cluster has the data: ovnswap status"
             raise StepFailed(mismatch, why="the Raft cluster was replaced after the first step", todo=todo)

@@ -62,7 +62,10 @@ def apply_unattended(
 def _attempt(
     locked: LockedCluster, request: PlanRequest, unfinished: RunRecord | None, callbacks: Callbacks
 ) -> ChangeResult:
-    """Run the remaining steps. If there are none, check that the databases are healthy."""
+    """Run the remaining steps of the change. If there are none, check that the databases are healthy.
+
+    ``unfinished`` is the record of an earlier, interrupted attempt at the same change, or None.
+    """
     if unfinished is None and _was_node_deleted_after_change(locked, request):
         reason = f"an earlier run completed this change, and node {request.node} no longer exists"
     else:
@@ -123,10 +126,10 @@ def _refuse_after_rollback(request: PlanRequest, runs: tuple[RunRecord, ...]) ->
 
 
 def _as_retryable(error: OvnswapError, *, is_resuming: bool) -> OvnswapError:
-    """Convert ``error`` to :class:`StepFailed` if its exit code would wrongly end the retries.
+    """Convert ``error`` to :class:`StepFailed` if its exit code would wrongly stop the supervisor from retrying.
 
-    This applies to operational failures, such as an unreachable API server. It also applies to a refusal while an
-    earlier attempt is unfinished, because the cluster must not be left in that state after a temporary problem.
+    This applies to operational failures, such as an unreachable API server. It also applies to a failed preflight check
+    while resuming an earlier attempt. The problem may be temporary, and the change must not stay incomplete.
     """
     if error.exit_code is ExitCode.FAILED or (is_resuming and error.exit_code is ExitCode.REFUSED):
         return StepFailed(error.seen, why=error.why, todo=error.todo)
