@@ -45,9 +45,9 @@ def _to_camel_case(row: DatabaseRow | NodeStatusRow | DatabaseCopy) -> dict[str,
 def plan_data(
     plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
 ) -> dict[str, Any]:
-    """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` added.
+    """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` of each step.
 
-    The ``define`` key is always None. It would hold the definition of a shell function, but no command needs one.
+    The ``define`` key is always None, and is kept only because JSON keys are stable.
     """
     safe, commands, undo = (
         compute_safe_points(plan.steps),

@@ -42,8 +42,9 @@ class CommandLine:
 
     Attributes:
         until: The condition to wait for before the next command, or an instruction.
-        manual_reason: Why a script cannot run the command (another node, a condition or a placeholder), or "" if it
-        can. is_instruction: Whether ``until`` is an instruction instead of a condition.
+        manual_reason: Why a script cannot run the command, or "" if it can. The command may have to run on another
+            node, apply only under a condition, or contain a placeholder.
+        is_instruction: Whether ``until`` is an instruction instead of a condition.
     """
 
     command: str
@@ -67,15 +68,17 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
     for step, projected in zip(steps, project_views(steps, view), strict=True):
         lines, knows_label = step.commands(projected), projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
         if isinstance(step, Label | Unlabel) and not is_documented and not knows_label:
-            # List the labeled nodes afterwards. A wrongly labeled node could receive a member's pod, and a member
-            # without the label could not restart.
+            # The input did not show which label ovn-central uses or which nodes have it, so let the operator verify the
+            # labeled nodes. An extra node could receive a member's pod, and a member without the label could not
+            # restart.
             added = isinstance(step, Label)
             names = [node.name for node in projected.labelled() if node.name != step.node] + [step.node] * added
             lines = (
                 lines[0] if projected.knows(Fact.LABEL) else _label_command(step.node, added),
                 _list_labeled_nodes_command(projected, names),
             )
-        elif not lines_by_step and not is_documented:  # The first step also queries the facts that the plan lacks.
+        # If the input lacked the storage status or the node labels, add commands that check them to the first step.
+        elif not lines_by_step and not is_documented:
             pods = len([pod for pod in projected.pods_of(CENTRAL) if pod.active and pod.node is not None])
             for database in () if projected.knows(Fact.STORAGE) else DATABASES:
                 query = in_each_pod(
@@ -108,7 +111,7 @@ def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ..
 def _is_documented_procedure(steps: Sequence[Step]) -> bool:
     """Return whether ``steps`` are the procedure from the Kube-OVN documentation, which is printed unchanged.
 
-    Only ovnswap's own procedures contain a health check step.
+    The documented procedure is recognized by its lack of a health check step, which all of ovnswap's procedures have.
     """
     return not any(isinstance(step, AwaitInOrder) for step in steps)
 
@@ -116,7 +119,7 @@ def _is_documented_procedure(steps: Sequence[Step]) -> bool:
 def _parse_command_line(step: Step, line: str) -> CommandLine:
     command, comment = split_comment(line)
     where = f"on {clean(node)}" if (node := execution_node(step, command)) else ""
-    # Prefer the comment if it gives a more exact location.
+    # A comment that names the exact place to run the command replaces the generic "on NODE".
     where = comment if where and has_tag(line, CommentKind.LOCATION) else where
     hint = ", ".join(filter(None, (where, format_condition(step))))
     hint = hint or ("" if has_no_placeholder(command) else "replace the <...> placeholders first")
@@ -131,7 +134,7 @@ def _parse_command_line(step: Step, line: str) -> CommandLine:
 
 
 def _insert_lookups(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
-    """Yield ``lines``, inserting a pod or label lookup before the first line that needs it.
+    """Yield ``lines``, and insert a command that sets ``$pod`` or ``$label`` before the first line that uses it.
 
     Pod names are not known in advance, because earlier steps replace the pods.
     """

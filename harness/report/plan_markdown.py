@@ -1,4 +1,4 @@
-"""Export a plan as a Markdown runbook. Each step has commands, a completion checkbox, a rollback and its tolerance."""
+"""Export a plan as a Markdown runbook. Each step has commands, a checkbox, a rollback and its fault tolerance."""
 
 from __future__ import annotations
 
@@ -89,9 +89,8 @@ def _step_section(
             )
             out.append("```bash")
         out.append(line.command)
-        in_code_block = not (
-            line.until or line.manual_reason
-        )  # End the code block wherever the reader must check or act.
+        # End the code block wherever the reader must check or act.
+        in_code_block = not (line.until or line.manual_reason)
         out += [] if in_code_block else ["```"]
         hint = line.until if line.is_instruction else f"wait until {line.until}"
         out += [f"{escape_prose(hint[0].upper() + hint[1:])}."] if line.until else []

@@ -26,17 +26,19 @@ def _identify_plan(plan: Plan) -> dict[str, object]:
 
 
 def step_marker(step: Step, commands: tuple[str, ...]) -> str:
-    """Return the hidden Markdown comment that stores a step, with a checksum of the step and its commands
-    ``commands``.
+    """Return the hidden Markdown comment that stores ``step`` as JSON.
+
+    Its ``seal`` key is a checksum of the step and ``commands``, which reveals later edits to the runbook.
     """
     data = step.as_dict()
     return f"<!-- ovnswap step {_to_json({**data, 'seal': compute_step_checksum(data, commands)})} -->"
 
 
 def script_data(plan: Plan, commands: Sequence[str], text: str) -> list[str]:
-    """Return the comments that store the plan as data at the end of the script ``text``.
+    """Return the comment lines to append to the exported script ``text``, which store the plan as JSON.
 
-    Each step is stored with a checksum that also covers its command in ``commands``.
+    ``commands`` holds each step's shell command. To reveal later edits, each step has a checksum (``seal``) that covers
+    its command. The ``rest`` key is a checksum of all other commands in the script.
     """
     steps = [step.as_dict() for step in plan.steps]
     sealed = [{**step, "seal": compute_step_checksum(step, [call])} for step, call in zip(steps, commands, strict=True)]
@@ -68,7 +70,7 @@ def script_commands(text: str) -> list[tuple[int, str]]:
 
 
 def hash_helpers(commands: Sequence[tuple[int, str]]) -> str:
-    """Return a checksum of the commands that are not steps, which are the helper functions."""
+    """Return a checksum of an exported script's commands other than its ``step`` calls, such as helper functions."""
     text = "\n".join(line for _, line in commands if STEP_CALL.fullmatch(line) is None)
     return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
 

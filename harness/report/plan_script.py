@@ -63,7 +63,8 @@ def render_script(
     if plan.refusals:
         refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
         return "\n".join([*head, *refused, "exit 3"]) + "\n"
-    # Define the run record that the shell function "note" stores, and the steps at which it is unsafe to stop.
+    # Define the shell variables for the run record, which the script's "note" function stores in the cluster, and for
+    # the steps at which it is unsafe to stop.
     safe = compute_safe_points(list(plan.steps))
     unsafe = [index for index in range(1, len(safe) + 1) if not all(safe[max(0, index - 2) : index])]
     record_fields = RunRecord(
@@ -143,8 +144,10 @@ def required_functions(used: Iterable[str], *, can_split_leaders: bool = True, n
     """Return only the shell functions that the commands in ``used`` need, to keep the script easy to review.
 
     Args:
-        can_split_leaders: Whether two of the plan's nodes temporarily cannot reach each other.
-        nb_listed: Whether a pod can start only if its NODE_IPS lists the nb leader.
+        can_split_leaders: Whether the old and the new node temporarily cannot reach each other. If so, include the code
+            that prevents them from leading one database each.
+        nb_listed: Whether a pod can start only if its NODE_IPS lists the nb leader. If so, include the code that
+            ensures this.
     """
     definitions = _load_functions()
     if not nb_listed:

@@ -205,7 +205,10 @@ def _step_table(
 
 
 def format_tolerance(row: StepForecast) -> str:
-    """Format the failures that nb and sb tolerate after a step, preceded by the minimum during it if that is lower."""
+    """Format the server failures that nb and sb tolerate after a step, as in ``1/1``.
+
+    If they tolerate fewer during the step, that value comes first, as in ``0/0 > 1/1``.
+    """
     during, after = format_margins(row.during), format_margins(row.after)
     lower = any(row.during[name] < row.after[name] for name in row.after)
     return f"{during} > {after}" if lower else after

@@ -12,7 +12,11 @@ ALWAYS_LISTED = ("sim", "ovsdb", "kind")
 
 @dataclass(slots=True)
 class BackendCount:
-    """The test counts for one backend. ``reason`` is why the backend was unavailable, or "" if it was available."""
+    """The test counts for one backend.
+
+    ``reason`` is why the backend was unavailable, or "" if it was available. ``asked`` is whether the user selected the
+    backend, and ``required`` is whether ``--ovn-require-backend`` applies to it.
+    """
 
     ran: int = 0
     skipped: int = 0

@@ -20,7 +20,8 @@ MAX_INVARIANTS_SHOWN = 5
 class RehearsalLive:
     """A live display of the run count, rate, outcomes, failures by invariant, coverage and worst metrics.
 
-    If ``console`` is None, nothing is displayed.
+    ``runs`` is the number of planned runs, and ``cells`` is the number of (step, fault type) combinations to test. If
+    ``console`` is None, nothing is displayed.
     """
 
     def __init__(self, console: Console | None, runs: int, cells: int) -> None:

@@ -31,9 +31,9 @@ from harness.util.quoting import clean
 from harness.util.tagged_text import keep_tags
 
 DEFAULT_LAB = ClusterSpec(members=3, spares=1)
-"""The default lab."""
+"""The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit options that match it."""
 MIN_RUNS_FOR_RATE = 20
-"""The minimum number of runs for computing a rate."""
+"""The number of finished runs needed before their rate is used to estimate the remaining time."""
 VERDICT_NAMES = {verdict: verdict.value for verdict in Verdict} | {
     Verdict.VOID: "no effect",
     Verdict.LAID: "attributed to the fault",
@@ -92,7 +92,8 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--initial-fault", f"{fault}@{node}"]
     is_randomized = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
     uses_current_releases = not (replay_arguments.cluster_files or case.hits or is_randomized)
-    # A fault-free run would otherwise default to the releases in use.
+    # A fault-free run without version options uses other default versions than DEFAULT_LAB, so name every version in
+    # its replay command.
     defaults = {} if uses_current_releases else DEFAULT_LAB.versions.options()
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
         line += (
@@ -216,7 +217,10 @@ def _metric_lines(rehearsal: Rehearsal, *, details: bool) -> Iterator[str]:
 
 
 def _describe_gaps(rehearsal: Rehearsal) -> str:
-    """Describe the fault types that were not selected or not tried at every modifying step. Return "" if none."""
+    """Describe the gaps in a rehearsal's coverage, or return "" if there are none.
+
+    A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
+    """
     if unselected := [name for name in fault_catalogue.FAULTS if name not in rehearsal.troubles]:
         return f"{len(unselected)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
     if steps := rehearsal.untested_steps:
@@ -235,7 +239,7 @@ def describe_coverage(tally: RehearsalTally, fault_step_combinations: int) -> st
 
 
 class TimeLeft:
-    """An estimator of the time remaining for ``runs`` runs. ``ends`` is their deadline on the monotonic clock.
+    """An estimator of the time remaining for ``runs`` runs. ``ends`` is the monotonic time of their deadline, if any.
 
     The rate is based on the most recent half of the runs, because the first runs wait for processes to start.
     """
@@ -297,7 +301,10 @@ def _format_count(count: int) -> str:
 
 
 def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
-    """List the faults that cause ``failure``, with counts. For pairs or without ``details``, list the most frequent."""
+    """List the fault types that caused ``failure``, each with its number of runs.
+
+    Only the most frequent are listed if ``details`` is false, or if the runs had two faults each.
+    """
     pairs = any("," in name for name in failure.fault_counts)
     most_common = failure.fault_counts.most_common(MAX_FAULTS_LISTED if pairs or not details else None)
     parts = [f"{name.replace(', ', ' + ')} {count}" for name, count in most_common]

@@ -31,8 +31,10 @@ VERDICT_BY_END_EVENT = {"finished": "done", "stopped": "stopped", "interrupted":
 
 @dataclass(frozen=True, slots=True)
 class PastRun:
-    """A run read from a journal. ``start_event`` is its start event, and ``step_start_times`` holds each step's start
-    time in UTC.
+    """A run that was read from a journal.
+
+    ``start_event`` is the journal entry that started the run, and ``events`` are the later entries.
+    ``step_start_times`` holds each step's start time in UTC.
     """
 
     start_event: Event

@@ -43,7 +43,7 @@ class Reporter(AbstractContextManager["Reporter"]):
 
 
 def _indented_log(progress: Progress) -> str:
-    """Format a ``restarted`` event as its heading followed by the indented log lines."""
+    """Format the event for a pod that restarted during the run: a heading, then the pod's log lines, indented."""
     return "\n    ".join(map(clean, progress.text.split("\n")))
 
 
@@ -63,7 +63,7 @@ class PlainReporter(Reporter):
         text = clean(progress.text.split("\n")[0]) if progress.kind in ("waiting", "failed", "done") else ""
         position = f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
         line = f"[{progress.at:6.1f} s] {position} {progress.kind:<8} {clean(progress.step.title)}"
-        # Put the margins first, because the text may end with a command to copy.
+        # Put the tolerated failures before the text, because the text may end with a command to copy.
         if progress.kind != "started" and self._margins:
             line += " [" + " ".join(f"{name} {format_margin(value)}" for name, value in self._margins.items()) + "]"
         self._print(f"{line}{f': {text}' if text else ''}")
@@ -73,7 +73,7 @@ class LiveStatus(Protocol):
     """Status information to display alongside the steps. Each value is "" if it is unknown."""
 
     writes: str
-    """A description of the client's write latency."""
+    """A summary of the longest write stalls so far."""
 
     def members_summary(self) -> str:
         """Describe how many members are alive."""
@@ -86,10 +86,10 @@ class LiveReporter(Reporter):
     """A live terminal display of the current step and its neighbors.
 
     The footer shows the awaited condition, the next step, the remaining time and whether it is safe to stop. The timers
-    keep running between polls.
+    keep running between progress events.
 
-    ``seconds`` holds the expected step durations, where known. ``done_when`` holds each step's completion condition,
-    and ``log`` is the journal's location.
+    ``outlook`` supplies the footer's status information. ``seconds`` holds the expected step durations, where known.
+    ``done_when`` holds each step's completion condition, ``log`` is the journal's location, and ``watch`` is the clock.
     """
 
     def __init__(
@@ -163,7 +163,8 @@ class LiveReporter(Reporter):
         waiting = self._waiting or (self._done_when[number] if running and number < len(self._done_when) else "")
         yield "waiting", waiting
         yield "next", self._titles[number + 1] if number + 1 < len(self._titles) else "final health check"
-        if len(self._seconds) >= len(self._titles):  # Assume that an overdue step is about to finish.
+        # Estimate the remaining time only if every step has an expected duration. An overdue step counts as zero.
+        if len(self._seconds) >= len(self._titles):
             remaining = max(0.0, self._seconds[number] - (now - self._step_start_time))
             yield "left", f"about {format_minutes(remaining + sum(self._seconds[number + 1 :]))}"
         tolerance = "  ".join(f"{name} {format_margin(value)}" for name, value in self._margins.items()) or "unknown"

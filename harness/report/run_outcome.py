@@ -56,7 +56,7 @@ class RunOutcome:
 
     @property
     def quorum_loss_messages(self) -> dict[str, bool]:
-        """Return one message for each database that lost quorum. Its value is whether the plan predicted the loss."""
+        """Map a message about each database that lost quorum to whether the plan predicted that loss."""
         messages = {}
         for name in (name for name, lowest in self.lowest_tolerance.items() if lowest < 0):
             predicted = self.forecast_tolerance.get(name, -1) < 0
@@ -220,7 +220,7 @@ def outcome_page(run: RunOutcome, command_line: str) -> Page:
         last = next((step.started if step.ended is None else step.ended for step in reversed(run.steps)), 0.0)
         recorder.record_event(last, kind, f"{run.verdict}: {run.error.seen}")
     recording = recorder.recording(run.backend, run.verdict, reasons, run.history)
-    # A run can complete despite a temporary loss of quorum.
+    # Mention any loss of quorum in the summary, because the verdict can be "done" despite it.
     lost_quorum = " and ".join(name for name, value in run.lowest_tolerance.items() if value < 0)
     facts = [
         ("command", command_line),

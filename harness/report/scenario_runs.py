@@ -25,7 +25,11 @@ class RunConditions(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RunMetrics:
-    """The lowest quorum margin and the longest write stall of one run, across both databases."""
+    """The worst measurements of one run, across both databases.
+
+    ``worst_margin`` is the lowest number of further server failures that a database could survive. ``longest_stall`` is
+    the longest time without an acknowledged write, in seconds.
+    """
 
     backend: str
     procedure: str
@@ -36,7 +40,10 @@ class RunMetrics:
 
 @dataclass(frozen=True, slots=True)
 class ExemptedViolation:
-    """A violated property that ``assert_end`` did not count as a failure, with the first message for it."""
+    """An invariant violation that ``assert_end`` tolerated, because Kube-OVN's documented procedure is known for it.
+
+    ``message`` is the first message about that invariant in the run.
+    """
 
     procedure: str
     property_id: str
@@ -45,7 +52,7 @@ class ExemptedViolation:
 
 @dataclass(slots=True)
 class RunLog:
-    """The runs and exempted violations of one or more tests."""
+    """The measurements of the procedure runs in one or more tests. ``excused`` lists the tolerated violations."""
 
     runs: list[RunMetrics] = field(default_factory=list)
     excused: list[ExemptedViolation] = field(default_factory=list)

@@ -48,6 +48,7 @@ class NodeStatusRow:
     Attributes:
         in_ovn_db_ips: Whether each workload's OVN_DB_IPS lists the node, by workload name.
         servers: The server IDs configured at the node's address, by database.
+        states: A short description of the server's state, such as "leader", by database.
         files: The files in the database directory, or None if it was not inspected.
     """
 
@@ -76,7 +77,7 @@ class NodeStatusRow:
 
 @dataclass(frozen=True, slots=True)
 class IncompleteChange:
-    """An incomplete change.
+    """A membership change that was started and has not finished, with advice on how to continue it.
 
     Attributes:
         seen: The evidence of the change.
@@ -103,8 +104,8 @@ class IncompleteChange:
 class StatusReport:
     """The data displayed by ``ovnswap status``.
 
-    ``findings`` are the checks that did not pass. A finding that is caused by ``change`` refers to the change's
-    command.
+    ``findings`` are the checks that did not pass. ``change`` is the incomplete membership change, if there is one. For
+    a finding that this change causes, the suggested fix is to finish the change.
     """
 
     databases: tuple[DatabaseRow, ...]
@@ -133,19 +134,20 @@ def build_status_report(
     findings = diagnose(view, files, begun=change is not None)
     change = change or _detect_manual_change(view, files, findings)
     if change is not None:
-        # If a node outside the change is down, the change would wait for it forever.
+        # Find the problems to fix before the change can continue. If a node that the change does not involve is down,
+        # the change would wait for it forever.
         others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
         blockers = [check for check in findings if not all(others.get(host, True) for host in check.hosts)]
         if not (blockers or change.goes_on):
             changed_hosts = {node.address for node in view.nodes} - {*others}
-            # The run itself paused the rollout.
+            # The change cannot continue for another reason. Ignore the ROLLOUT finding, because the run itself paused
+            # the rollout.
             unresolved = [check for check in findings if needs_remedy(check) and check.id != "ROLLOUT"]
             unresolved = [check for check in unresolved if not has_tag(check.todo, Advice.WAIT)]
             blockers = sorted(unresolved, key=lambda check: bool(check.hosts) and changed_hosts.issuperset(check.hosts))
         if blockers and not change.live:
             change = replace(change, first=blockers[0].todo, commands=blockers[0].commands)
-        # The remaining findings are caused by the change, so the fix is to complete it. The plan that completes it is
-        # allowed, so no unrelated finding blocks it.
+        # All findings other than the blockers result from the incomplete change, so their fix is to finish it.
         todo = "wait for the current run to finish" if change.live else f"finish the change: {change.command}"
         findings = tuple(
             replace(finding, todo=todo, commands=()) if finding not in blockers and needs_remedy(finding) else finding

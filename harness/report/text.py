@@ -27,7 +27,7 @@ CONDITIONS = {
     "not-understood": ("the unrecognized input is harmless", "part of the input was not recognized; see the warning"),
     STORAGE_NOT_QUERIED: ("every server's storage is healthy", "the input does not include storage status"),
 }
-"""The condition that a finding adds to "safe to work", and the reason for it, by finding ID."""
+"""The findings that make the verdict "safe to work" conditional, as finding ID -> (condition, explanation)."""
 STATE_LABELS = {"silent": "unresponsive", "outside": "not a member"}
 """The text for server states whose JSON values are not self-explanatory."""
 OLD_OVS_RELEASE = "ovs-release"
@@ -56,7 +56,8 @@ def headline(found: StatusReport) -> list[str]:
         return [*lines, *map(clean, change.more)]
     first = first_finding(found)
     if first is None and (voters := min((row.voters for row in found.databases), default=3)) < 3:
-        # Such a small cluster needs more members. A single member loses quorum while the plan restarts it.
+        # Suggest adding a node, because fewer than 3 members tolerate no failure. A single member needs --accept-stall,
+        # because writes stop while the plan restarts it.
         return [*_safe_verdict(found), f"next: ovnswap plan add NODE{' --accept-stall' * (voters == 1)}"]
     if first is None or first.id == STORAGE_NOT_QUERIED:
         return [*_safe_verdict(found), *_next_lines(first)]
@@ -140,8 +141,7 @@ def node_headings(found: StatusReport) -> tuple[str, ...]:
 
 
 def node_rows(found: StatusReport) -> Rows:
-    """Return the table cells for each node involved in ovn-central, and for up to :data:`MAX_UNINVOLVED_NODES` other
-    nodes.
+    """Return the table cells of the nodes involved in ovn-central, and of up to :data:`MAX_UNINVOLVED_NODES` others.
 
     An uppercase YES or NO marks a value that is inconsistent with the Raft membership.
     """
@@ -196,9 +196,7 @@ def status_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
 
 
 def table_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
-    """Format the database and node tables. Unless ``wide`` is set, omit columns according to
-    :data:`UNREMARKABLE_VALUES`.
-    """
+    """Format the database and node tables. Unless ``wide`` is set, omit the columns that show nothing unusual."""
     databases = (DATABASE_HEADINGS, *database_rows(found))
     nodes = (node_headings(found), *node_rows(found))
     if not wide:
@@ -271,9 +269,9 @@ def remaining_finding_lines(found: StatusReport, *, wide: bool = True) -> list[s
 
 
 def describe_checks(checks: Sequence[Check]) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield (verdict, message, commands) for the refusals, then the warnings, then one entry for all passed checks.
+    """Yield (verdict, message, commands) for each failed check, then each warning, then all passed checks together.
 
-    The messages of refusals and warnings include the reason and the remediation.
+    The messages of failed checks and warnings include the reason and the remediation.
     """
     for verdict, label in ((REFUSED, "REFUSED"), (WARN, "warn")):
         for check in (candidate for candidate in checks if candidate.verdict == verdict):
@@ -310,7 +308,7 @@ def format_checklist(
 
     Args:
         form: "json" for JSON output.
-        told: A function that completes the commands in the next action and in each check's message.
+        told: A function that adds options, such as ``--context``, to the ovnswap commands that a message suggests.
         verdict: The first line. By default, it states whether any check was refused.
         details: Whether to include reasons and commands for passed checks too.
     """

@@ -1,4 +1,4 @@
-"""Formatting helpers that all plan formats share, for subjects, fault tolerance and command annotations."""
+"""Formatting helpers that all plan formats share, for plan titles, fault tolerance and comments on commands."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from harness.util.quoting import clean
 
 NO_QUORUM = "NO QUORUM"
 _COMMAND_THEN_ADVICE = re.compile(r"(kubectl [^;'\"]*); (.+)")
-"""Matches the last step of a list if the advice continues after its command."""
+"""Matches a kubectl command that is followed by further advice, so that the two can be printed on separate lines."""
 
 
 def format_violation(reason: str) -> str:
@@ -76,7 +76,8 @@ def subject(plan: Plan) -> str:
 def short_subject(plan: Plan) -> str:
     """Return the plan's operation (such as ``remove``) and its target nodes, without addresses."""
     if plan.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE):
-        from harness.procedures.request import PlanRequest  # Only these operations take no node argument.
+        # A recovery or restore is not described by an old and a new node, so use its command-line arguments.
+        from harness.procedures.request import PlanRequest
 
         return PlanRequest.from_plan(plan).subject
     if plan.old and plan.new:

@@ -37,7 +37,8 @@ def wrap_if_prose(line: str) -> list[str]:
 def wrap_text(text: str, label: str = "", other: str | None = None, width: int = WIDTH) -> list[str]:
     """Wrap ``text`` after ``label``. Continuation lines align with the text, or start with ``other`` if given.
 
-    Words are never split. Commands are split only if the label starts a comment.
+    Words are never split. A command in the text stays on one line so that it can be copied, unless ``label`` starts
+    with ``#``.
     """
     lines = textwrap.wrap(
         text if label.lstrip().startswith("#") else _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),

@@ -46,7 +46,7 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class DisplayedRecording:
-    """A recording to display, with the environment it ran in and the command that replays it."""
+    """The recorded events of one run, with the environment that it ran in (``where``) and its ``replay`` command."""
 
     recording: Recording
     where: str = ""
@@ -61,7 +61,11 @@ class DisplayedRecording:
 
 @dataclass(frozen=True, slots=True)
 class ReportRun:
-    """One case in the report: a title, a note such as its frequency, and recordings side by side (sim, then ovsdb)."""
+    """One section of the report, such as a distinct failure.
+
+    ``shown`` holds the recorded runs to display side by side, for example on sim and on ovsdb. ``note`` is an
+    additional remark, such as how often the failure occurred.
+    """
 
     title: str
     shown: tuple[DisplayedRecording, ...]
@@ -111,7 +115,11 @@ class RunSection:
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """The template data for one recording: its charts, and the same information as text."""
+    """The template data for one recorded run.
+
+    ``picture`` is its timeline chart, ``messages`` holds each database's Raft message diagram, and ``story`` is its
+    event log. ``tables`` repeat the chart's information as text.
+    """
 
     shown: DisplayedRecording
     picture: Markup
@@ -122,7 +130,7 @@ class Panel:
 
 def _build_panel(shown: DisplayedRecording) -> Panel:
     recording, history = shown.recording, shown.recording.history
-    event_log = []  # One (time, kind, text) entry per event. Series of instantaneous steps are merged.
+    event_log = []  # Each entry is (time, kind, text). Three or more steps that start at the same time share one entry.
     steps = {mark for mark in recording.marks if is_step_start(mark.words)}
     for (at, are_steps), group in groupby(
         recording.marks, lambda event: (event.at, event.kind is MarkKind.RUN and event in steps)

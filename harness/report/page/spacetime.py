@@ -20,7 +20,7 @@ ARROW_DROP = 8.0
 
 
 def draw_diagrams(run: Recording) -> list[tuple[Database, Markup]]:
-    """Return a diagram for each database that has recorded messages around the event of interest."""
+    """Return a diagram of the recorded Raft messages for each database that has any."""
     messages_by_database = {
         database: [message for message in run.messages if message.database is database] for database in DATABASES
     }

@@ -22,7 +22,7 @@ LABEL_COLUMN_WIDTH = 210.0
 ROW_HEIGHT = 22.0
 BAR_HEIGHT = 16.0
 SERVER_HEIGHT = 18.0
-"""The height in pixels that represents one server in the fault tolerance chart."""
+"""The height in pixels of one tolerated server failure in the fault tolerance chart."""
 CHARACTER_WIDTH = 7.0
 """The approximate width of a character in pixels. A label that is wider than its bar appears only in the tooltip."""
 MIN_STALL_SECONDS = 3.0
@@ -148,7 +148,7 @@ class _Chart:
                 marks.append(box(left, zero, width, height, "below", f"{format_time(start)}: no quorum"))
             else:
                 tooltip = f"{format_time(start)}: failures tolerated: {tolerated}"
-                height = max(height, 5.0)  # Keep zero tolerance visible, because it matters most to the reader.
+                height = max(height, 5.0)  # Draw a thin bar for zero tolerance, which would otherwise be invisible.
                 marks.append(box(left, zero - height - 1, width, height + 2, f"above m{min(tolerated, 2)}", tooltip))
         self._add_row("failures tolerated", *marks, height=(top - bottom) * SERVER_HEIGHT + 14)
 
@@ -176,7 +176,7 @@ class _Chart:
 
 
 def chart_end(run: Recording) -> float:
-    """Return the time at which the chart ends. The whole run is drawn, because a failure can occur at any time."""
+    """Return the time at which the chart ends, which is late enough to include every step and event of the run."""
     steps = [step.ended if step.ended is not None else step.started for step in run.steps]
     return max([run.ended, *steps, *(mark.at for mark in run.marks)])
 
@@ -201,6 +201,6 @@ def configuration_intervals(
 
 
 def _to_intervals(changes: list[tuple[float, T]], ended: float) -> Iterator[tuple[float, float, T]]:
-    """Convert changes to (start, end, value) intervals. The last value lasts until ``ended``."""
+    """Convert (time, new value) pairs to (start, end, value) intervals. The last interval ends at ``ended``."""
     times = [*(at for at, _ in changes[1:]), ended]
     return ((start, end, value) for (start, value), end in zip(changes, times, strict=False))
