@@ -11,9 +11,10 @@ MIB = 1024 * 1024
 
 
 def read_bounded(path: Path, limit: int, kind: str) -> bytes:
-    """Return the content of a file of at most ``limit`` bytes. ``kind`` describes the expected file: "a journal".
+    """Return the content of a file of at most ``limit`` bytes.
 
-    Raises :class:`BadInput` if the file is larger, and OSError if it cannot be read.
+    ``kind`` names the expected type of file for the error message, for example "a journal". Raises :class:`BadInput` if
+    the file is larger, and OSError if it cannot be read.
     """
     with path.open("rb") as file:
         # Pipes and devices report a size of 0, so the read itself is limited too.

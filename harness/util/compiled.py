@@ -25,7 +25,7 @@ WHEEL_FOLDER = "harness/_compiled"
 """The directory of the extensions in a compiled wheel, relative to :data:`ROOT`."""
 PACKAGES = ("fake_raft", "fake_kube", "harness")
 COMPLETION_MARKER = "made-by.py"
-"""The file that ``bench/compile.py`` writes last."""
+"""The file that ``bench/compile.py`` writes last. If it exists, the build is complete."""
 CHECKSUMS = "sources.sha256"
 """The file in :data:`WHEEL_FOLDER` that identifies the sources from which the extensions were built."""
 COMPILED_VARIABLE = "OVNSWAP_COMPILED"
@@ -74,7 +74,7 @@ def is_loaded(module: str) -> bool:
 
 
 def enable_for_command(argv: Sequence[str]) -> None:
-    """Choose between the C extensions and plain Python for the command line ``argv``, before any of them is imported.
+    """Choose between the C extensions and plain Python for ``argv``. Call this before importing the simulator.
 
     Only ``rehearse`` and ``gate`` in the local simulator use the extensions. Dask workers may not have them, and the
     executor for real clusters would have to inherit from a compiled class. A user's Python procedure may also define
@@ -104,7 +104,8 @@ def install() -> None:
     """Make later imports prefer the simulator's C extensions, if they are enabled and up to date."""
     if os.environ.get(COMPILED_VARIABLE) == "1" and (folder := find_extensions()) is not None:
         Extensions.folder = folder
-        sys.meta_path.insert(1, Extensions)  # Insert after the finder of harness.compat, which delegates to the others.
+        # Index 0 is harness.compat's finder. It must stay first, because it wraps the modules that the others find.
+        sys.meta_path.insert(1, Extensions)
 
 
 class Extensions:

@@ -33,7 +33,7 @@ def word(text: str) -> str:
 
 
 def format_assignment(name: str, value: str) -> str:
-    """Format ``NAME="value"`` like the Kube-OVN documentation. Use shell quoting if it contains special characters."""
+    """Format ``NAME="value"`` like the Kube-OVN documentation, or with shell quoting if it has special characters."""
     return f'{name}="{value}"' if _SHELL_SAFE_PATTERN.fullmatch(name + value) else word(f"{name}={value}")
 
 

@@ -1,4 +1,7 @@
-"""Constants that earlier releases exported and that ovnswap no longer uses. ``released_names.txt`` points here."""
+"""Constants that ovnswap no longer uses, kept so that code written for earlier releases can still import them.
+
+``released_names.txt`` redirects their old locations to this module.
+"""
 
 from __future__ import annotations
 

@@ -64,7 +64,7 @@ class Halted(BaseException):
 
 _is_interruptible = False
 _interrupt_pending = False
-"""Whether an interruption arrived outside a breakable block. The next breakable block then raises immediately."""
+"""Whether an interruption arrived outside an :func:`allow_interruption` block. The next such block then raises."""
 
 
 @contextmanager
@@ -84,8 +84,9 @@ def allow_interruption() -> Iterator[None]:
 
 
 def raise_halted(_number: int = 0, _frame: FrameType | None = None) -> None:
-    """Handle a signal by raising :class:`Halted` in the current :func:`allow_interruption` block, or else in the next
-    one.
+    """Handle a signal by raising :class:`Halted`.
+
+    Outside an :func:`allow_interruption` block, the exception is deferred until the next such block starts.
     """
     global _interrupt_pending
     if _is_interruptible:
@@ -94,12 +95,11 @@ def raise_halted(_number: int = 0, _frame: FrameType | None = None) -> None:
 
 
 class StopFlag:
-    """A callable that returns True after the first signal (``signal_received``) or after the deadline set with
-    :meth:`set_deadline`.
+    """A callable that returns True once a stop signal has arrived or the deadline has passed.
 
-    Work should poll it and stop by itself. If the object comes from :func:`stop_on_signals`, which installs the signal
-    handlers, a :func:`allow_interruption` block is interrupted :data:`GRACE_SECONDS` seconds later. A second signal
-    raises KeyboardInterrupt.
+    Long-running work should call it regularly and stop by itself. If the flag comes from :func:`stop_on_signals`, work
+    that has not stopped after :data:`GRACE_SECONDS` is interrupted, provided that it runs in an
+    :func:`allow_interruption` block. A second signal raises KeyboardInterrupt.
     """
 
     def __init__(self, *, alarms: bool = False) -> None:

@@ -11,10 +11,10 @@ S = TypeVar("S")
 
 
 class Explorer(Generic[S]):
-    """Yields each state with its distance from the ``first`` state. The caller adds the successors with :meth:`add`.
+    """A shortest-path search that yields each state with its distance from the initial state ``first``.
 
-    ``known`` maps every added state to its distance and its predecessor. States at the same distance are yielded in
-    insertion order.
+    While iterating, the caller adds each state's successors with :meth:`add`. ``known`` maps every added state to its
+    distance and its predecessor. States at the same distance are yielded in insertion order.
     """
 
     def __init__(self, first: S, distance: Any = 0) -> None:

@@ -43,7 +43,7 @@ _TYPOGRAPHIC_CHARACTERS = str.maketrans(
         "\u2019": "'",
     }
 )
-"""Reverts the typographic spaces, arrows and quotes that word processors and chat tools insert."""
+"""A translation table from the typographic spaces, arrows and quotes of word processors and chat tools to ASCII."""
 _WRAPPED_INPUT = re.compile(r"(?<=[^\r]{40}) \r(?=[^\r\n\x1b])")
 """Matches the space and carriage return with which bash wraps a long input line (display.c in readline)."""
 _PRINTABLE_BYTES = bytes([*b"\t\n", *range(0x20, 0x7F)])
@@ -51,7 +51,7 @@ _MARKUP_PATTERNS = (re.compile(r"\[[0-9;]*[mK]"), _HTML_ENTITY_PATTERN)
 MAX_TERMINAL_WIDTH = 2000
 """An upper bound on the width of a terminal, in columns."""
 MAX_REPLAYED_LINE_LENGTH = 20_000
-"""The maximum number of characters per line to replay. Longer lines do not come from a terminal."""
+"""The number of characters per line in which cursor movements are applied. Terminals produce no longer lines."""
 
 
 def plain(text: str) -> str:
@@ -118,7 +118,11 @@ def _replay_line_edits(line: str) -> str:
 
 
 def _apply_escape_sequence(row: list[str], column: int, final: str, numbers: str) -> int:
-    """Apply one escape sequence to ``row`` and return the new column. Ignore sequences that do not affect a row."""
+    """Apply one escape sequence to the screen line ``row``, and return the cursor's new column.
+
+    ``final`` is the sequence's last character and ``numbers`` is its parameter. Sequences that neither edit the line
+    nor move the cursor within it are ignored.
+    """
     count = min(int(numbers), MAX_TERMINAL_WIDTH) if numbers.isdecimal() and len(numbers) < 5 else 0
     if final == "K":
         if count == 0:
