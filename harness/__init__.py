@@ -133,7 +133,10 @@ _DEFINING_MODULES = {
     "resume_change": "harness.operations.changes",
     "run": "harness.runner",
 }
-"""The module that defines each name, as ``module:name`` if it has another name there. ``procedures`` is a package."""
+"""The module that defines each public name. The value is ``module:name`` if the name is different in that module.
+
+``procedures`` is not listed, because it is a package.
+"""
 
 import_module("harness.compat").install()
 import_module("harness.util.compiled").install()

@@ -106,7 +106,10 @@ def _raise_removed(old: str, alternative: str, *_: object, **__: object) -> None
 
 
 def cells(places: Sequence[Any], faults: Sequence[Any]) -> frozenset[tuple[int, str]]:
-    """Return every combination of a step number from ``places`` and a fault name from ``faults``."""
+    """Return every (step number, fault name) pair for the injection points ``places`` and the faults ``faults``.
+
+    This function exists only for code that was written for an earlier release.
+    """
     return frozenset((place.step, fault.name) for place in places for fault in faults)
 
 
@@ -140,7 +143,7 @@ def _add_member_aliases(module: ModuleType) -> None:
 
 
 def _accept_old_keywords(function: Callable[..., object], new_names: Mapping[str, str]) -> Callable[..., object]:
-    """Wrap ``function`` so that it also accepts the old keywords in ``new_names``.
+    """Wrap ``function`` so that it also accepts old keyword names. ``new_names`` maps them to the current names.
 
     If a call has both keywords, the old one takes precedence. ``dataclasses.replace`` relies on this, because it adds
     the current value of every field that the caller did not name.
@@ -181,7 +184,8 @@ def _install_getattr(module: ModuleType) -> None:
     vars(module).setdefault("__getattr__", look_up)
     _add_member_aliases(module)
     _add_keyword_aliases(module)
-    if any(old.startswith(f"{module.__name__}.") for old in table()):  # The module used to be a package.
+    # If the module used to be a package, give it a __path__, so that its former submodules can be imported.
+    if any(old.startswith(f"{module.__name__}.") for old in table()):
         vars(module).setdefault("__path__", [])
 
 

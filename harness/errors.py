@@ -106,7 +106,7 @@ class Inconclusive(OvnswapError):
 
 
 class StoppedSafe(OvnswapError):
-    """The run stopped at a safe point on request."""
+    """The run was asked to stop, and did so between two steps at which the cluster can safely be left as it is."""
 
     exit_code = ExitCode.STOPPED_SAFE
 
@@ -121,7 +121,8 @@ class WaitTimeout(Exception):
     """A wait timed out. ``reason`` describes the condition that was not met, or the step if ``is_step`` is set."""
 
     def __init__(self, reason: str, timeout: float, is_step: bool = False) -> None:
-        # Run records store this message, and operations.history finds the step in it by "TITLE: ".
+        # Keep this format stable. Run records store the message, and operations.history searches it for a step's title,
+        # followed by ": ", to find the step that timed out.
         super().__init__(f"timed out after {timeout:g} s {'in step:' if is_step else 'waiting for'} {reason}")
         self._is_step = is_step
         self.reason = reason

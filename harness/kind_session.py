@@ -35,7 +35,7 @@ CHART_OPTIONS = {
     "--ovn-chart-values": "LAB_VALUES",
     "--ovn-chart-image": "LAB_IMAGE",
 }
-"""The options that request the chart, and the variable that each one sets."""
+"""The pytest options that select the Kube-OVN Helm chart, and the environment variable that each one sets."""
 
 INSTALLATION_KEY = pytest.StashKey["KindInstallation"]()
 
@@ -69,7 +69,7 @@ def export_options(config: pytest.Config) -> None:
     if kind := config.getoption("kind_bin", None):
         variables["LAB_KIND"] = os.path.abspath(shutil.which(kind) or kind)
     for variable, value in variables.items():
-        # A test may change the working directory before the script runs.
+        # Make paths absolute, because a test may change the working directory before ci/lab.sh runs.
         is_path = variable == "LAB_VALUES" or (variable == "LAB_CHART" and value not in ("v1", "v2"))
         _set_variable(config, variable, os.path.abspath(value) if is_path else value)
 
@@ -94,7 +94,7 @@ def extend_timeout(item: pytest.Item) -> None:
 
     config = item.config
     if config.getoption("timeout", default=False) is not None or item.get_closest_marker("timeout"):
-        return  # The option's value is False here if pytest-timeout is not installed.
+        return  # Also return if pytest-timeout is not installed, in which case getoption returns the default False.
     if seconds := float(os.environ.get("PYTEST_TIMEOUT") or config.getini("timeout") or 0):
         item.add_marker(pytest.mark.timeout(seconds + SETUP_TIMEOUT))
 
@@ -149,7 +149,7 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
             _set_variable(config, "LAB_NODE_IMAGE", image)
         image = lab_script.run("prepare").strip() or None
         kind = shutil.which(requirements.kind_binary())
-        if kind is None:  # pytest-kind would download it.
+        if kind is None:  # Fail here, because pytest-kind would otherwise download an old kind binary.
             pytest.fail(f"{requirements.kind_binary()} not found -> add it to PATH, or use --kind-bin", pytrace=False)
         kubeconfig = Path(option("kubeconfig") or directory / "kubeconfig").absolute()
         kubectl = Path(option("kind_kubectl_bin") or shutil.which("kubectl") or directory / "kubectl")
@@ -188,7 +188,8 @@ def _create_progress_reporter(config: pytest.Config) -> Callable[[str], None]:
             minutes, seconds = divmod(int(time.monotonic() - started), 60)
             with _suspend_capture(config):
                 terminal.ensure_newline()
-                if config.get_terminal_writer().width_of_current_line:  # A test's result character is on this line.
+                # End the line on which pytest has printed a test's result character, such as ".".
+                if config.get_terminal_writer().width_of_current_line:
                     terminal.write_line("")
                 terminal.write_line(f"kind [{minutes}:{seconds:02}] {message}")
                 terminal.flush()

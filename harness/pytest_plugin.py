@@ -46,8 +46,9 @@ SLOW_BACKENDS = ("kind",)
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class PluginOptions:
-    """Settings from the command line and the ini file. ``has_explicit_backends`` is True if the command line selects
-    backends.
+    """The plugin's settings from the command line and the ini file.
+
+    ``has_explicit_backends`` is True if the command line selects backends.
     """
 
     backends: tuple[str, ...]
@@ -64,7 +65,10 @@ OPTIONS_KEY = pytest.StashKey[PluginOptions]()
 DESELECTED_SUMMARY = pytest.StashKey[str]()
 RUN_LOG = pytest.StashKey[scenario_runs.RunLog]()
 RUN_LOG_ATTRIBUTE = "ovn_run_log"
-"""The attribute of a test report that carries the test's run log, also from an xdist worker to the controller."""
+"""The attribute of a pytest report that holds the measurements of the test's procedure runs.
+
+Storing them on the report lets xdist send them from a worker to the controller.
+"""
 
 
 # -- options --------------------------------------------------------------------------------------------------------
@@ -161,7 +165,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     if "sim" in options.backends or hasattr(config, "workerinput") or config.getoption("collectonly"):
         return
     if set(options.backends) <= set(options.required):
-        return  # Each scenario then fails separately, and appears in the reports.
+        return  # Required backends need no check here. Each scenario fails separately, and so appears in the reports.
     from harness import executors
 
     reasons = {backend: executors.unavailable_reason(backend) for backend in options.backends}
@@ -274,7 +278,7 @@ class MetricsRecorder:
         self._properties = properties
 
     def __call__(self, **figures: object) -> None:
-        """Record metrics. A value may be JSON-serializable, a dataclass or an enum. The last value of a name wins.
+        """Record metrics, replacing earlier ones of the same name. Values are JSON data, dataclasses or enums.
 
         Raise ValueError for the reserved names in ``RESERVED_PROPERTIES``.
         """

@@ -36,7 +36,10 @@ ovn-northd tries the servers in turn and pauses for up to eight real seconds, wh
 """
 
 CAREFUL_PACE = Pace(between=15.0)
-"""The pace of a careful operator. After 15 s, Kubernetes has noticed that a kicked server's pod is not Ready."""
+"""A pause of 15 s between steps, which imitates a careful operator.
+
+That is long enough for Kubernetes to notice that a kicked server's pod is not Ready.
+"""
 
 MAX_RESUMES = 3
 """The number of times that :func:`swap_with_faults` resumes a run that has stopped."""
@@ -103,7 +106,10 @@ class Outcome:
 
 
 class ScenarioExecutor(MonitoredExecutor):
-    """A monitored executor that also polls the cluster between steps. Nodes that are already down count as faulty."""
+    """An executor wrapper that checks the invariants and records quorum losses, also during pauses between steps.
+
+    Nodes that are already down at the start are treated as faults, so they are not blamed on the procedure.
+    """
 
     def __init__(self, executor: LabExecutor, plan: Plan, own: Sequence[type[Invariant]] = ()) -> None:
         super().__init__(executor, self._record_margins, plan, own=own)
@@ -112,7 +118,9 @@ class ScenarioExecutor(MonitoredExecutor):
         self._margins: Mapping[str, int] = {}
         self._step = 0, "before the first step"
         self.record_initial_state(before := executor.view())
-        self.monitor.context.excused_until = -1.0  # Unlike a production run, a scenario knows every fault.
+        # A production run exempts every quorum loss, because an unknown fault may have caused it. Turn that exemption
+        # off, because a scenario knows all its faults.
+        self.monitor.context.excused_until = -1.0
         self.monitor.context.forgiven = frozenset(node.address for node in before.nodes if not node.ready)
 
     def note_progress(self, progress: Progress) -> None:
@@ -148,8 +156,9 @@ def swap(
 ) -> Outcome:
     """Run ``plan`` while a client writes, wait until the cluster is healthy, and return the outcome.
 
-    The plan starts once the client has seen a row arrive in sb. ``own`` lists your own properties, which
-    :func:`assert_end` checks in addition to the built-in ones. If the run stops, the runner's error is raised.
+    The plan starts once the client has seen a row arrive in sb. ``own`` lists your own invariants, which
+    :func:`assert_end` checks in addition to the built-in ones. With ``settle=False``, do not wait for the cluster to
+    become healthy. If the run stops, the runner's error is raised.
     """
     session = ScenarioExecutor(executor, plan, own)
     return _observe(session, plan, lambda: session.attempt(plan, pace=pace, watch=session.note_progress), settle)
@@ -199,7 +208,8 @@ def swap_with_faults(
             except NothingToDo:
                 remaining = replace(plan, steps=())
             attempt = session.attempt(remaining, watch=session.note_progress)
-        if attempt.error is None:  # A fault near the end outlasts the plan.
+        # A fault may be due after the plan has finished, so wait for the last fault and for the recovery from it.
+        if attempt.error is None:
             session.sleep(last_fault_at + executor.timing.poll - executor.now())
             session.wait(
                 lambda: _has_recovered(session.view()), HEALTHY_TIMEOUT, "the cluster to recover from the faults"
@@ -225,9 +235,8 @@ def _observe(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptRes
         assert attempt.result is not None
         session.ended(attempt.outcome)
         if settle:
-            wait_until_healthy(
-                session
-            )  # A rollout that outlasts the plan can still cause quorum loss, so keep monitoring.
+            # A rollout that outlasts the plan can still cause quorum loss, so keep monitoring.
+            wait_until_healthy(session)
     finally:
         history = client.stop()
     if settle:
@@ -306,7 +315,7 @@ def exempted_violations(outcome: Outcome) -> list[Violation]:
 
 
 def non_exempt_violations(outcome: Outcome) -> list[Violation]:
-    """Return the violations in the end state and during the run, apart from the :func:`exempted_violations` ones."""
+    """Return the violations during the run and in the end state, except those from :func:`exempted_violations`."""
     ignored = exempted_violations(outcome)
     return outcome.monitor.at_end(outcome.end) + [
         violation for violation in outcome.monitor.violations if violation not in ignored
@@ -314,11 +323,11 @@ def non_exempt_violations(outcome: Outcome) -> list[Violation]:
 
 
 def assert_end(outcome: Outcome) -> None:
-    """Assert that no property was violated, and that the client wrote enough to show it.
+    """Assert that no invariant was violated, and that the client made enough writes for the checks to be meaningful.
 
-    This does not assert that quorum was kept. It accepts a quorum loss in the documented procedure (see
-    :func:`exempted_violations`; pytest's summary lists these), after ``accept_stall``, and as the result of an injected
-    fault. Use :func:`assert_quorum_never_lost` for that.
+    This does not assert that quorum was kept. Use :func:`assert_quorum_never_lost` for that. A quorum loss is accepted
+    here if the plan used ``accept_stall``, or if an injected fault caused it. It is also accepted in Kube-OVN's
+    documented procedure, and pytest's summary then lists it (see :func:`exempted_violations`).
     """
     first_messages = {violation.invariant: violation.text for violation in reversed(exempted_violations(outcome))}
     current_log().excused += [
@@ -345,9 +354,10 @@ ROLES = ("leads-nb", "leads-sb", "leads-both", "leads-neither", "first", "dead")
 
 
 def target(executor: LabExecutor, role: str) -> str:
-    """Put one member into the situation ``role`` (one of ``ROLES``), and return the name of its node.
+    """Arrange for one member to have the given ``role`` (one of ``ROLES``), and return the name of its node.
 
-    ``first`` is the first address in NODE_IPS, as a follower. ``dead`` is a follower whose node is powered off.
+    The ``leads-*`` roles state which databases the member leads. ``first`` is a follower that has the first address in
+    NODE_IPS. ``dead`` is a follower whose node is powered off.
     """
     first, *_, last = labelled_nodes(executor)
     transfers = {"leads-nb": (Database.SB,), "leads-sb": (Database.NB,), "leads-both": (), "first": DATABASES}
@@ -403,7 +413,7 @@ def power_off(executor: LabExecutor, name: str) -> None:
 
 
 def has_data_plane() -> bool:
-    """Return whether the kind backend installs Kube-OVN's chart. The offline image carries no pod traffic."""
+    """Return whether the kind backend installs real Kube-OVN from its chart, so that pods have a working network."""
     from harness.executors.kind import lab_script
 
     return lab_script.uses_chart()

@@ -1,7 +1,7 @@
 """Hypothesis strategies for custom scenarios: clusters, procedures, schedules, faults and complete rehearsals.
 
-Examples shrink towards the simplest case: three members, the versions in the documentation, the guarded procedure, the
-fault-free schedule and an early fault. This module requires the ``test`` extra (Hypothesis).
+Examples shrink towards the simplest case: three members, the versions in the documentation, ovnswap's own (guarded)
+procedure, no random delays and an early fault. This module requires the ``test`` extra (Hypothesis).
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ def clusters(
 
 
 def procedures(spec: ClusterSpec, names: Sequence[str] = ("guarded", "documented")) -> st.SearchStrategy[PlanRequest]:
-    """Generate requests for ``spec``: remove a member, add the first spare, or replace a member with that spare."""
+    """Generate requests for ``spec``: remove a member, add the first spare, or replace a member with that spare.
+
+    ``names`` lists the procedures to choose from.
+    """
     nodes = spec.node_names()
     members, spares = nodes[: spec.members], nodes[spec.members :]
     requests = [PlanRequest(name, PlanVerb.REMOVE, node) for name in names for node in reversed(members)]

@@ -1,11 +1,11 @@
 """Schedules (tapes): the sequences of choices that make simulated runs reproducible.
 
-The value 0 is always the fault-free choice. An empty or all-zero tape is therefore the fault-free schedule, and a
-shorter tape or smaller values give a simpler run. A tape records the values that it returns, so any run can be replayed
-from ``tape.taken``.
+A choice is an integer that decides something random, such as the delay of a message. The value 0 always means no delay
+or fault. An empty or all-zero schedule is therefore fault-free, and a shorter schedule or smaller values give a
+simpler run. A :class:`Tape` records the values that it returns, so any run can be replayed from ``Tape.taken``.
 
-Every choice has a name, which consists of the decision and, after ": ", the component that it applies to. Names make a
-tape readable, and allow one choice to be edited without shifting the others.
+Every choice has a name of the form ``DECISION: COMPONENT``. Names make a schedule readable, and allow one choice to be
+edited without shifting the others.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ VERSION = 1
 Increment it when the names, order or meaning of choices change, because saved schedules then replay differently.
 """
 TYPICAL_CHOICE_COUNT = 8000
-"""The approximate number of random choices in a replacement with three members.
+"""The approximate number of random choices in a simulated run that replaces one of three members.
 
-Priority-based schedules (PCT) change their priorities at points within this range.
+A priority-based schedule (see :class:`ScheduleSource`) changes its priorities at random points within this range.
 """
 PRIORITY_JITTER = 0.25
-"""The weight of uniform noise in a prioritized choice. With fixed priorities, some elections would never finish."""
+"""The share of uniform noise in each choice of a priority-based schedule. Without it, some elections never finish."""
 
 _NUMBER_PATTERN = r"\d{1,4000}"  # Python limits the number of digits that int() accepts.
 _HEADER_PATTERN = re.compile(rf"tape/({_NUMBER_PATTERN})")
@@ -65,11 +65,13 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class ScheduleSource:
-    """The parameters that generate a schedule.
+    """The parameters that generate a schedule, which is the sequence of a simulation's random choices.
 
-    If ``seed`` is None, every choice is 0. If ``depth`` is 0, choices are sampled uniformly. With depth d, each name
-    has a priority, and priorities change at d-1 points. This is PCT (Burckhardt et al., ASPLOS 2010), applied to delays
-    instead of threads. ``turns`` are applied in order, and ``edits`` override individual choices.
+    If ``seed`` is None, every choice is 0. If ``depth`` is 0, choices are sampled uniformly. With a depth d above 0,
+    each choice name gets a priority that makes it consistently slow or fast, and priorities change at d-1 points. This
+    is probabilistic concurrency testing (PCT; Burckhardt et al., ASPLOS 2010), applied to delays instead of threads.
+
+    ``turns`` switch to a new seed at given points, and ``edits`` override individual choices.
     """
 
     seed: int | None = None
@@ -193,7 +195,7 @@ class Tape:
 
     @property
     def unused(self) -> tuple[str, ...]:
-        """The overrides of choices that were not applied, because they do not match this run or are still ahead."""
+        """The edits that have not been applied, as ``NAME#NTH``. The run has not reached those choices."""
         return tuple(f"{name}#{nth}" for name, nth in self._edits)
 
     def deviations(self) -> tuple[Edit, ...]:
@@ -224,9 +226,9 @@ class _UniformSampler:
 
 
 class _PrioritySampler:
-    """Samples choices by priority, so that some names are consistently slow and others consistently fast.
+    """A sampler that makes the choices with some names consistently large (slow) and others consistently small.
 
-    At a change point, the name of the next choice becomes the slowest.
+    At ``depth - 1`` random points among the first ``length`` choices, the current choice's name becomes the slowest.
     """
 
     __slots__ = ("_at", "_points", "_random", "_slowness")
