@@ -1,4 +1,7 @@
-"""Rehearsals: many runs of a plan in a lab, with injected faults and a verdict for each run.
+"""Rehearsals: many runs of a plan in a test cluster (lab), with injected faults and a verdict for each run.
+
+A case describes one run: its procedure, cluster and faults. Shrinking simplifies a failing case as long as it still
+fails.
 
 ``faults`` defines and injects the faults. ``search`` chooses the cases to run and shrinks the failing ones.
 :mod:`harness.scenario` is the equivalent for pytest.

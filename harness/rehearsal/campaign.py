@@ -39,33 +39,40 @@ from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.tagged_text import keep_tags
 
 MAX_TRACED_FAILURES = 5
-"""The maximum number of distinct failures that are shrunk and reported with a full trace."""
+"""The maximum number of distinct failures that are reduced to a minimal case and reported with a full event log."""
 MAX_SHRINK_RUNS = 40
-"""The maximum number of runs for shrinking one failure."""
+"""The maximum number of runs spent on reducing one failure to a minimal case."""
 RERUN_SHARE = 0.15
-"""The time allowed for the determinism check without a time budget, as a fraction of the time spent so far."""
+"""The time for repeating runs to check determinism, as a fraction of the time that the main runs took.
+
+This applies only if the user has set no time budget.
+"""
 MIN_RERUN_SECONDS, MAX_RERUN_SECONDS = 10.0, 20.0
 """The minimum and maximum seconds allowed for the determinism check if there is no time budget."""
 SHRINK_SECONDS = 30.0
-"""The seconds allowed for shrinking failures if there is no time budget."""
+"""The seconds allowed for reducing failures to minimal cases if there is no time budget."""
 MAX_CONTROL_RUNS = 300
-"""The number of control runs (same fault, no procedure) after which no more failures are compared with them."""
+"""The limit on control runs, which test whether a failed run's fault also breaks an idle cluster.
+
+Once the limit is reached, further failures count against the procedure without that test.
+"""
 RUNS_END_FRACTION, RERUNS_END_FRACTION, SHRINKING_END_FRACTION = 0.8, 0.9, 0.94
 """The fractions of the time budget at which the main runs, the determinism check and shrinking end.
 
 The remaining time is reserved for the report.
 """
 MIN_CONTROL_SECONDS = 2.0
-"""The minimum seconds allowed for control runs of failures that arrived as the time ran out.
+"""The minimum seconds allowed after the main runs for the control runs that are still outstanding.
 
-Until :data:`SHRINKING_END_FRACTION`, these control runs take priority over the determinism check and shrinking.
+A control run tests whether a failed run's fault also breaks an idle cluster. With a time budget, these runs may
+continue until :data:`SHRINKING_END_FRACTION`, even if that leaves no time for the determinism check or shrinking.
 """
 MAX_TIMED_RUNS = 3
-"""The number of runs that are timed to estimate the duration of a rehearsal."""
+"""The maximum number of runs that are timed to estimate the duration of a rehearsal."""
 RUNS_PER_TIMED_RUN = 100
 """One run is timed for every this many planned runs, so that the estimate stays cheap in a small rehearsal."""
 MAX_ALL_PAIRS_SECONDS = 3600.0
-"""The estimated duration in seconds above which running all pairs requires a limit from the user."""
+"""The longest estimated duration, in seconds, for which all fault pairs are run without a run or time limit."""
 INTERRUPTED = receipt.INTERRUPTED
 
 
@@ -99,10 +106,19 @@ class Rehearsal:
     """The result of a rehearsal.
 
     Attributes:
-        total: The number of possible runs: fault plans (single faults or ``pairs``) times ``schedules``.
+        case: The procedure and cluster that were rehearsed, without faults.
+        digest: The digest of the rehearsed plan.
+        where: A human-readable description of the test cluster.
+        options: The arguments for printing commands that replay a run.
+        tally: The aggregated results of the runs.
+        total: The number of possible runs: the number of single faults or fault pairs, times ``schedules``.
+        places: The number of points in the plan at which a fault can be injected.
         stopped: The reason why the rehearsal is incomplete, or "" if it is complete.
+        cells: The number of (step, fault type) combinations to test.
         troubles: The names of the selected faults.
-        again: The result of the determinism check.
+        schedules: How many variations of delays and event order were tried for each set of faults.
+        pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
+        again: The result of repeating some runs to check that the simulation is deterministic.
         changing: The titles of the steps that modify the cluster, by step number.
     """
 
@@ -135,7 +151,7 @@ class Rehearsal:
 
     @property
     def verdict(self) -> str:
-        """Return ``passed``, ``failed`` or ``nothing`` (too little was tested), as the rehearsal receipt records it."""
+        """Return ``passed``, ``failed``, or ``nothing`` if too little was tested to decide."""
         return receipt.verdict(self.tally, self.again, self.stopped, self.cells)
 
 
@@ -162,12 +178,14 @@ class RehearsalRequest:
     """The options of a rehearsal.
 
     Attributes:
+        case: The procedure and cluster to rehearse, without faults.
+        words: The arguments for printing commands that replay a run.
         has_explicit_faults: Whether the user selected ``faults`` by name.
-        plan: A saved plan that the lab's plan must match.
+        plan: A saved plan. The plan that is built for the test cluster must match it.
         budget: The time budget in seconds.
         schedules: How many random variations of delays and event order to try for each set of faults.
         pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIR_STRATEGIES`, or "" for single faults.
-        pool: An executor that runs the cases instead of local worker processes.
+        pool: A ``concurrent.futures`` executor, such as Dask's, that runs the cases instead of local worker processes.
     """
 
     case: Case
@@ -197,10 +215,13 @@ class RehearsalRequest:
 
 @dataclass(frozen=True, slots=True)
 class RehearsalCases:
-    """The cases of a rehearsal. ``cases`` may be lazy, because ``total`` cases may not fit in memory.
+    """The runs that a rehearsal will perform. ``cases`` may be lazy, because ``total`` cases may not fit in memory.
 
-    ``injection_point_count`` is the number of injection points, and ``fault_names`` names the selected faults.
-    ``mutating_steps`` holds the titles of the steps that modify the cluster.
+    Attributes:
+        fault_step_combinations: The number of (step, fault type) combinations to test.
+        injection_point_count: The number of points in the plan at which a fault can be injected.
+        fault_names: The names of the selected faults.
+        mutating_steps: The titles of the steps that modify the cluster, by step number.
     """
 
     cases: Iterable[Case]
@@ -261,7 +282,7 @@ def rehearse(
         runs: The maximum number of runs. The earliest runs are spread across the whole procedure.
         seconds: The time budget.
         jobs: The number of worker processes (default: one per CPU).
-        executor: An executor to use instead of local worker processes.
+        executor: A ``concurrent.futures`` executor to use instead of local worker processes.
         watch: A callback that is invoked after each run.
 
     Raises:
@@ -309,7 +330,7 @@ class _CallbackListener(ProgressListener):
 
 
 def request_for_plan(plan: Plan) -> PlanRequest:
-    """Return the request with which a rehearsal runs ``plan``.
+    """Return the plan request from which each run of a rehearsal obtains ``plan``.
 
     For a built-in procedure, the plan is rebuilt when the cluster has changed. Any other plan runs with its steps
     unchanged.
@@ -503,7 +524,8 @@ def _run_cases(
 ) -> str:
     """Run the cases and add their results to ``tally``. Return why the rehearsal is incomplete, or "".
 
-    ``listener`` is notified once every selected fault type has been tried at every step (the first round).
+    ``sample`` collects the runs to repeat for the determinism check. ``listener`` receives the progress, and a message
+    once every selected fault type has been tried at every step.
     """
     start, controls, first_round = time.monotonic(), Controls(), True
     killed, lost, late = "", list[str](), list[RunSummary]()

@@ -41,10 +41,11 @@ _PLANNED_FAULT = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class PlannedFault:
-    """A fault and its injection point. ``step`` is the step's number in the plan, starting at 1.
+    """A fault and the point in the plan at which to inject it.
 
-    ``node`` is a node name or a role (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at
-    injection time. For operator faults, ``node`` is "".
+    ``step`` is the step's number, starting at 1, and ``trouble`` is the fault's name. ``node`` is a node name or a role
+    such as ``nb-leader`` (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at injection time.
+    ``node`` is "" for a fault that affects the operator instead of a node.
     """
 
     step: int
@@ -84,9 +85,9 @@ class Case:
         mutation: A bug to inject into the procedure (:mod:`harness.procedures.mutations`).
         pace: The simulated seconds that the operator spends reading after each step.
         moved: Whether the initial leader is a member other than the first in NODE_IPS.
-        depth, edits, turns: Further parameters of the schedule (:class:`harness.tape.ScheduleSource`).
-        core: Whether faults persist until the end, when only a random subset of the nodes is healed
-            (:mod:`harness.rehearsal.faults.partial_heal`).
+        depth, edits, turns: Further parameters of the random delays (:class:`harness.tape.ScheduleSource`).
+        core: Whether to use partial healing. Faults then last until the end of the run, when a random subset of the
+            affected nodes is healed and the others stay broken (:mod:`harness.rehearsal.faults.partial_heal`).
     """
 
     wanted: PlanRequest

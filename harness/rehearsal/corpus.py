@@ -3,12 +3,12 @@
 The files are JSON and have descriptive names. ``replays`` lists the ways to reproduce the failure. A file without
 replays gives the reason in ``why``. The kinds of replay are:
 
-* ``rehearsal``: a case (:class:`harness.rehearsal.case.Case`) for the documented and the guarded procedure, with the
-  allowed outcomes of each.
+* ``rehearsal``: a simulated run (:class:`harness.rehearsal.case.Case`) of Kube-OVN's documented procedure, of ovnswap's
+  own (guarded) procedure, or of both, with the allowed outcomes of each.
 * ``conformance``: cases in ``tests/integration/conformance`` that reproduce it on standalone servers, both real and
   simulated.
 * ``test``: tests in this repository that reproduce it.
-* ``proof``: bounds within which the configuration model must, or must not, find a violation.
+* ``proof``: bounds within which the model checker must, or must not, find a violation.
 * ``runbook``: a document or script, and the expected result of ``ovnswap lint``.
 """
 
@@ -54,7 +54,7 @@ _REWORDED_PHRASES = {
     "no majority": "(?:lost|no) quorum",
     "does not answer": "does not respond|is not responding",
 }
-"""Phrases of failure reasons in corpus entries from earlier releases, each with a pattern for today's wording."""
+"""Phrases that corpus files from earlier releases expect in failure messages, each with today's wording as a regex."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,8 +87,9 @@ class Replay:
 
 @dataclass(frozen=True, slots=True)
 class CorpusEntry:
-    """A known failure. ``name`` is the file's stem. ``not_replayed_reason`` explains why it cannot be replayed, or is
-    "" if it can.
+    """A known failure from the corpus. ``name`` is its file name without the extension.
+
+    ``not_replayed_reason`` explains why the failure cannot be replayed, or is "" if it can.
     """
 
     name: str
@@ -155,7 +156,8 @@ def _parse_procedure_replay(data: Mapping[str, Any], procedure: str) -> Procedur
         raise ValueError(f"invalid 'ends' {outcomes}, expected one or more of {', '.join(OUTCOMES)}")
     request = PlanRequest(procedure, data["verb"], data["node"], data.get("with", ""), values.get("acceptStall", False))
     cluster = parse_cluster_spec(data.get("cluster", {}))
-    if "steps" in values:  # The entry lists manually executed steps, in order.
+    # The entry lists the exact steps that an operator ran, so use them instead of building a plan.
+    if "steps" in values:
         targets = {node: Target(node, cluster.address(node)) for node in (request.node, request.spare) if node}
         old = targets[request.node] if request.verb != PlanVerb.ADD else None
         new = targets.get(request.spare) or (targets[request.node] if request.verb == PlanVerb.ADD else None)

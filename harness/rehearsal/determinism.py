@@ -19,11 +19,11 @@ from harness.rehearsal.worker_pool import StopPredicate, WorkerKilled
 PASSED_RUN_SAMPLE = 100
 """The sampling interval for passing runs: about one in this many is repeated."""
 MAX_SAMPLE = 5000
-"""The number of cases kept when the sample is trimmed. This is more than there is time to repeat."""
+"""The number of runs that are kept as candidates for repetition. This limits memory, and is more than time allows."""
 FOREVER = 1e9
 
 CaseDigest = tuple[Case, str]
-"""A case and the digest of its run."""
+"""A case and the digest of its run, which is a hash of the run's random choices, events and client writes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +55,8 @@ class DeterminismCheck:
 class RerunSample:
     """The runs that the determinism check will repeat.
 
-    ``chosen`` is their count. :meth:`known` returns them in a fixed pseudorandom order, so the check can stop early and
-    still have an unbiased sample.
+    ``chosen`` is their count. :meth:`selected_cases` returns them in a fixed pseudorandom order, so the check can stop
+    early and still have an unbiased sample.
     """
 
     def __init__(self) -> None:
@@ -94,8 +94,7 @@ def rerun(
     jobs: int = 1,
     is_stopped: StopPredicate = worker_pool.never,
 ) -> tuple[int, tuple[NondeterministicRun, ...]]:
-    """Repeat the finished runs ``finished_runs`` in ``jobs`` new processes. Return their count and those that now
-    differ.
+    """Repeat ``finished_runs`` in ``jobs`` new processes. Return how many were repeated, and those that differed.
 
     Stop when ``is_stopped`` returns true, when a worker is killed, or after about ``seconds``. The time limit applies
     only after the first run has finished.

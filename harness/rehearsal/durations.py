@@ -55,8 +55,8 @@ RECOVERY_VERBS = ("repair", "readdress", "recover", "restore")
 def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     """Measure the duration of each step of ``plan`` in the simulator.
 
-    Return UNKNOWN for refused plans, recoveries and initial states that the simulator cannot reproduce, such as an
-    interrupted run.
+    Return :data:`UNKNOWN_DURATIONS` for a recovery, or a plan that failed its preflight checks. Also return it if the
+    simulator cannot reproduce the cluster's state, for example after an interrupted run.
     """
     spec = _matching_spec(plan, view)
     if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
@@ -73,7 +73,8 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
         if progress.kind == "skipped" and isinstance(progress.step, RollNextPod | RestartOutdated):
             name = getattr(progress.step, "workload", "")
             told = (step for step in plan.steps if isinstance(step, SetEnv) and step.workload == name)
-            # If this is false, the pods restart in the real cluster but not in the simulation.
+            # The simulation skipped a pod restart. If the real cluster still needs that restart, the simulated
+            # durations do not apply to it.
             is_already_done = all(step.satisfied(view) for step in (progress.step, *told))
             is_faithful &= is_already_done or _has_no_pods(progress.step)
         if progress.kind == "started":
@@ -81,7 +82,8 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
         elif progress.kind in ("done", "skipped"):
             step, elapsed = progress.step, progress.at - step_start
             if isinstance(step, RestartOutdated) and (daemonset := view.workload(step.workload)) is not None:
-                # DaemonSet pods restart on every node, but the simulation has only the members and the plan's nodes.
+                # A real DaemonSet restarts pods on every node, but the simulation has only a few nodes. Use the step's
+                # own estimate instead of the simulated time.
                 elapsed = step.seconds(view, daemonset) if daemonset.current > nodes or _has_no_pods(step) else elapsed
             seconds.append(elapsed)
 

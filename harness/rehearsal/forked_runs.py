@@ -31,10 +31,11 @@ class _Over(BaseException):
 
 
 def run(cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[], bool]) -> None:
-    """Run the cases that differ from another case only in their faults, and store their summaries in ``results``.
+    """Run ``cases`` by forking them from shared fault-free runs, and store their summaries in ``results``.
 
-    Each summary is the same as that from :func:`harness.rehearsal.single_run.run`. Cases are omitted if they raise an
-    exception or have not started when ``should_stop`` returns true.
+    Each summary is the same as that from :func:`harness.rehearsal.single_run.run`. The caller must run the cases that
+    are missing from ``results``. A case is missing if it shares its fault-free run with no other case, raised an
+    exception, or had not started when ``should_stop`` returned true.
     """
     groups: dict[Case, list[Case]] = {}
     for case in cases:
@@ -78,7 +79,7 @@ def _run_and_fork(
                 return
             os.close(write_fd)
             try:
-                # The data is incomplete if the child was killed.
+                # If the child was killed, its pickled result is incomplete and the case gets no result.
                 with open(read_fd, "rb") as reader, suppress(EOFError, pickle.UnpicklingError):
                     results[case] = pickle.load(reader)
             finally:

@@ -31,8 +31,8 @@ def initial_member_count(plan: Plan) -> int:
 def match_nodes(plan: Plan, view: ClusterView, old: str, new: str) -> tuple[dict[str, str], dict[str, str]]:
     """Map the node names and the addresses of ``plan`` to those of the cluster in ``view``.
 
-    In that cluster, ``old`` is removed and ``new`` is added ("" for neither). Raises :class:`BadInput` if the cluster
-    has a different size.
+    ``old`` and ``new`` name the nodes to remove from and add to that cluster. Each is "" if the plan has no such node.
+    Raises :class:`BadInput` if the cluster has a different size.
     """
     names: dict[str, str] = {}
     addresses: dict[str, str] = {}

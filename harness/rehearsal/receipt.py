@@ -25,7 +25,11 @@ FORMAT_VERSION = 2
 REHEARSE_AGAIN = "rehearse the plan again with --report DIR"
 
 LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
-"""The coverage levels. The first round covers each fault type at each step."""
+"""The coverage levels of a rehearsal, from lowest to highest.
+
+``first-round`` means that each selected fault type was tried at each step at least once, and ``less`` that it was not.
+``all`` means that every planned run was completed.
+"""
 COVERAGE_LEVELS = (LESS, FIRST_ROUND, ALL)
 COVERAGE_DESCRIPTIONS = {FIRST_ROUND: "each fault type at each step", ALL: "all runs"}
 
@@ -95,7 +99,7 @@ def build_receipt(
         fault_step_combinations: The number of (step, fault type) combinations to test.
         stopped: The reason why the rehearsal is incomplete, or "".
         faults: The names of the selected faults.
-        schedules: The number of schedules for each fault plan.
+        schedules: How many variations of delays and event order were tried for each set of faults.
         pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
         determinism: The result of the determinism check.
     """

@@ -32,10 +32,11 @@ class WorstValue:
 
 @dataclass(slots=True)
 class FailureGroup:
-    """A distinct failure, with its count and the run that has the shortest trace.
+    """A group of runs that failed in the same way.
 
-    ``attribution_reason`` explains why the failure is attributed to the fault. It is "" if the failure counts against
-    the procedure.
+    ``words`` is their failure message without names and IDs. ``shortest_run`` is the run with the shortest event log,
+    and ``fault_counts`` counts the runs by fault name. ``attribution_reason`` explains why the failure is attributed to
+    the fault. It is "" if the failure counts against the procedure.
     """
 
     verdict: Verdict
@@ -47,7 +48,16 @@ class FailureGroup:
 
 
 class RehearsalTally:
-    """Running totals of run summaries."""
+    """The running totals of a rehearsal's results.
+
+    Attributes:
+        verdicts: The number of runs with each verdict.
+        by_fault: The same counts for each fault name, or each comma-separated pair of names.
+        stalls: The longest nb and sb write stalls, with the same keys as ``by_fault``.
+        tried: The (step number, fault name) combinations that were tested.
+        by_invariant: The number of failed runs that violated each invariant.
+        worst: The worst value of each metric, such as the time without quorum.
+    """
 
     def __init__(self) -> None:
         self.runs = 0
@@ -124,8 +134,8 @@ def violated_invariants(summary: RunSummary) -> list[str]:
 def normalize_reason(reason: str) -> str:
     """Remove names, numbers and IDs from ``reason``, so that the same failure has the same text in every run.
 
-    Messages must identify a server as ``server ID`` and a pod as ``pod NAME``. Other varying details need a template in
-    :mod:`harness.cluster.failure_templates`.
+    Server IDs and pod names are only recognized in the forms ``server ID`` and ``pod NAME``. A message with other
+    varying details needs a template in :mod:`harness.cluster.failure_templates`.
     """
     reason = re.sub(r"\b(nb|sb)\b", "DB", reason)
     reason = re.sub(r"\b[0-9a-f]{8}-[0-9a-f-]{27}\b|\b\d+\.\d+\.\d+\.\d+\b", "X", reason)

@@ -11,14 +11,14 @@ from harness.cluster import ClusterView
 from harness.procedures.steps import Step
 
 PRECONDITION_ID, COMPLETION_ID = "C1", "C2"
-"""The IDs of the two step contracts, as shown in reports."""
+"""The IDs under which reports show a step that acted too early (C1) or was reported done too early (C2)."""
 
 
 class StepContracts:
-    """A monitor for step contracts.
+    """A monitor that checks each step's precondition and completion against the cluster's actual state.
 
     ``violations`` lists each violation once, as ``C1: ...`` (acted too early) or ``C2: ...`` (reported done too early).
-    ``sent`` lists the changes in order, without timestamps.
+    ``sent`` lists the changes that the steps made, in order and without timestamps.
     """
 
     def __init__(self) -> None:

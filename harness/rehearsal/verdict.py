@@ -23,7 +23,7 @@ from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
 
 CONVERGENCE_TIMEOUT = 600.0
-"""The fault-free simulated seconds within which the cluster must become healthy."""
+"""The simulated seconds within which the cluster must become healthy after all faults have ended."""
 
 MAX_STALL_SECONDS = 18.0
 """The longest write stall, in simulated seconds, that a procedure may cause without faults.
@@ -36,10 +36,15 @@ INEFFECTIVE_RUN_REASONS = ("the fault had no effect",)
 
 
 class Verdict(Enum):
-    """The outcome of a run. DONE and REFUSED pass, UNSAFE and STUCK fail, and VOID means that the fault had no effect.
+    """The outcome of a rehearsal run.
 
-    LAID is a failure that the same fault also causes without a procedure (:mod:`harness.rehearsal.control_run`). It is
-    assigned after the run, and counts as neither a pass nor a failure of the procedure.
+    - ``DONE`` passes: the procedure finished, and all invariants held.
+    - ``REFUSED`` passes: the procedure declined to start or continue, and did not violate a safety invariant.
+    - ``UNSAFE`` fails: a safety invariant was violated.
+    - ``STUCK`` fails: the run was safe, but did not reach the expected final state.
+    - ``VOID`` proves nothing, because the fault had no effect.
+    - ``LAID`` is a failure that the same fault also causes without a procedure (:mod:`harness.rehearsal.control_run`).
+      It is assigned after the run, and counts as neither a pass nor a failure of the procedure.
     """
 
     DONE = "done"
@@ -54,10 +59,11 @@ FAILING_VERDICTS = (Verdict.UNSAFE, Verdict.STUCK)
 
 
 class Oracle:
-    """The checker that monitors ``lab`` while ``case`` runs.
+    """The checker that monitors ``lab`` while ``case`` runs, and gives the run's verdict.
 
     Call :meth:`record_outcome` after each attempt, then call :meth:`verdict`. ``unhealed_nodes`` lists the nodes that
-    were left broken. Only the other nodes are checked, and problems caused by the broken nodes count as a refusal.
+    were deliberately left broken, which are not checked. If they explain all remaining problems, the verdict is
+    ``REFUSED`` instead of a failure.
     """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
@@ -84,7 +90,11 @@ class Oracle:
         self.unhealed_nodes: tuple[str, ...] = ()
 
     def record_outcome(self, how: str, reason: str, acts: int) -> None:
-        """Record how one execution of the plan ended (see :meth:`Observer.ended`)."""
+        """Record how one attempt to run the plan ended.
+
+        ``how`` is the outcome, such as ``done`` or ``refused``. ``acts`` is the number of changes that the attempt
+        made.
+        """
         self._last, self.reason = how, reason
         self._changed |= acts > 0
         self.observer.ended(how, reason, acts)
@@ -111,18 +121,21 @@ class Oracle:
             return Verdict.UNSAFE, _format_violations(unsafe)
         has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
         tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
-        # Unless a disk was lost, healed nodes must become healthy even if the command was refused.
+        # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
+        # left broken, the other nodes must still become healthy, unless a disk lost data.
         must_finish = (
             bool(self.unhealed_nodes)
             and not self.context.forgetful
             and bool(partial_heal.problems(end.view, self.unhealed_nodes))
         )
-        # A partially applied change must continue if its plan is allowed.
+        # Second, a partially applied change must be completed if a new plan for it passes the preflight checks.
         with suppress(BadInput):
             must_finish |= self._changed and self._case.wanted.given is None and not plan().refusals
-        # A Python procedure that gives up partway although no fault was injected has failed.
+        # Third, a user's Python procedure must not give up after a change if no fault was injected.
         must_finish |= self._changed and not self._case.hits and is_python_procedure(self._case.wanted.procedure)
-        if self._last == "refused" and tolerance >= 0 and not must_finish:  # The refusal includes the remediation.
+        # In any other situation, a refused command passes as long as both databases have quorum. The cluster still
+        # works, and the error message tells the operator what to fix.
+        if self._last == "refused" and tolerance >= 0 and not must_finish:
             suffix = (
                 f" (partially applied; both databases have quorum; failures tolerated: {tolerance})" * self._changed
             )
@@ -137,9 +150,9 @@ class Oracle:
         return (Verdict.STUCK, tuple(problems)) if problems else (Verdict.DONE, ())
 
     def _end_state_violations(self, end: EndState, history: History | None) -> list[Violation]:
-        """Return the violations of the expected end state, including plan executions that stopped or died."""
+        """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""
         if self._last == "done":
-            try:  # The last pod that a probe killed may still be starting.
+            try:  # Wait for the end state, because a pod that a liveness probe killed may still be restarting.
                 self._lab.wait(
                     lambda: not self._current_violations(history), CONVERGENCE_TIMEOUT, "the expected end state"
                 )
@@ -189,7 +202,7 @@ class Oracle:
         view = self._lab.view()
         deleted = [name for name in self._departing if view.node(name) is None]
         removed = {*_addresses(view, self._departing), *_addresses(self._before, deleted), *self.context.taken_out}
-        # A recovery that is rerun while a node is powered off excludes that node.
+        # If a recovery is rerun while a node is powered off, it drops that node, so do not expect it as a member.
         if self._case.wanted.verb == PlanVerb.RECOVER:
             powered_off = {
                 name for _, fault, _ in self._lab.fired() if fault.kind is FaultKind.NODE_DOWN for name in fault.nodes

@@ -1,6 +1,6 @@
-"""Run cases in worker processes or on any executor until they are done or time runs out.
+"""Run cases in worker processes or on any ``concurrent.futures`` executor, until they are done or time runs out.
 
-All campaigns use this loop. Results are returned in case order, even if a later case finishes first.
+Results are returned in the order of the cases, even if a later case finishes first.
 """
 
 from __future__ import annotations
@@ -35,7 +35,10 @@ StopPredicate = Callable[[], bool]
 """A callback that is polled during the work and returns whether to stop."""
 
 GROUP_SIZE = 24
-"""The maximum number of cases per batch, about four seconds of work. Cases in a batch share their fault-free prefix."""
+"""The maximum number of cases per batch, which is about four seconds of work.
+
+The part of a run before its first fault is simulated only once for all similar cases in a batch.
+"""
 QUEUE_DEPTH = 8
 """The number of items queued per process. It is enough to keep the process busy but still allows a quick stop."""
 EXTERNAL_QUEUE_DEPTH = 2000
@@ -109,7 +112,7 @@ def _run_batch(
     """Run a batch and return the results that were complete before an interrupt or a stop request."""
     results: dict[Case, RunSummary | WaitTimeout] = {}
     with suppress(Halted):
-        # A forked child would not inherit the other threads.
+        # Share work between cases by forking only in the main thread, because a child does not inherit other threads.
         if backend == "sim" and current_thread() is main_thread():
             shared_way.run(cases, results, should_stop)
         for case in cases:
@@ -173,7 +176,10 @@ def ordered_map(
     use_processes: bool = False,
     max_pending: int = QUEUE_DEPTH,
 ) -> Iterator[B]:
-    """Return the results of a :func:`campaign` that raises :class:`WorkerKilled` instead of losing a result."""
+    """Apply ``function`` to each item in parallel, and yield the results in order. See :func:`campaign`.
+
+    Raises :class:`WorkerKilled` if a worker process is killed, instead of skipping its result.
+    """
     results = campaign(
         function,
         items,
@@ -222,7 +228,10 @@ def _submit_in_order(
 
 
 WorkResult = tuple[Any, Exception | None]
-"""The result of a work item (None if it was aborted) and its exception. Any other exception comes from the executor."""
+"""The return value of a work item and the exception that it raised. Both are None if the work was aborted.
+
+Returning the exception distinguishes it from an error of the executor itself, such as a lost worker.
+"""
 
 
 def _call_and_catch(function: Callable[[A], B], item: A) -> WorkResult:

@@ -33,8 +33,9 @@ class OperatorFault(Enum):
     - TEMPLATE changes the pod template of ovn-central, so every pod must be replaced.
     - HOLDS pauses the rollout of ovn-central, and LETS_GO resumes it.
 
-    LOCK, SLOW and CLOCK model how the executor for real clusters behaves after a lost lock, slow responses and a clock
-    jump. tests/integration/operations/test_random_interference.py injects the same faults into that executor.
+    LOCK, SLOW and CLOCK are a lost cluster lock, slow responses and a jump of the Kubernetes clock. They model how the
+    executor for real clusters reacts to those events. tests/integration/operations/test_random_interference.py injects
+    the same faults into that executor.
     """
 
     DIES = "dies"
@@ -60,9 +61,12 @@ class OperatorFault(Enum):
 class NamedFault:
     """A fault that the user can select by name.
 
-    For a node fault, ``faults`` lists the actions on the node, each with its delay in simulated seconds. For a fault
-    that affects the operator, ``hands`` is set instead. ``setup_fault`` is a fault kind that is applied to every node
-    before the plan starts.
+    Attributes:
+        words: A human-readable description.
+        faults: For a fault on a node, the (delay in simulated seconds, fault kind) pairs to inject.
+        hands: The operator fault or interference to simulate, or None for a fault on a node.
+        setup_fault: A fault kind that is applied to every node before the plan starts, such as saving a copy of its
+            files.
     """
 
     name: str
@@ -172,8 +176,8 @@ NODE_ROLES = (
 )
 """The roles that can be used instead of a node name.
 
-``first`` is the first node in NODE_IPS. A follower role selects the first follower that is neither leaving nor joining,
-if there is one.
+``leaver`` is the node being removed, ``newcomer`` is the node being added, and ``first`` is the first node in NODE_IPS.
+A follower role selects the first follower that is neither leaving nor joining, if there is one.
 """
 
 
@@ -204,9 +208,9 @@ def first_in_node_ips(view: ClusterView) -> str:
 
 
 def bridge_peer(node: str, view: ClusterView) -> str:
-    """Return the node that a bridge fault disconnects from ``node``, while all other nodes can still reach both.
+    """Return the node whose link to ``node`` a ``bridge`` fault cuts. All other nodes can still reach both.
 
-    This is the nb leader, or else the first other member, or else "".
+    This is the nb leader. If ``node`` is the leader or there is none, it is the first other member, or else "".
     """
     leader = _leader(view, Database.NB)
     if leader and leader != node:

@@ -1,6 +1,6 @@
 """Inject faults before a procedure starts, so that recovery procedures have a broken cluster to work on.
 
-A temporary fault is still active when the command starts. For any other fault, the consequences are already visible.
+A temporary fault is still active when the procedure starts. After any other fault, the cluster has had time to react.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ INITIAL_ROWS = 3
 """The number of rows written to both databases before the faults are injected."""
 
 ADDRESS_OFFSET = 100
-"""The offset between a node's old and new IP address."""
+"""The number that the ``new-address`` fault adds to a node's IP address."""
 
 _F = FaultKind
 _RECOVERY_FAULTS = (
@@ -42,7 +42,7 @@ INITIAL_FAULTS = {
     **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
     **{fault.name: fault for fault in _RECOVERY_FAULTS},
 }
-"""The available initial faults: all node faults, plus some that only a recovery can fix."""
+"""The faults that can be injected before a procedure: all node faults, plus some that only a recovery can fix."""
 
 _FAULT_AT_NODE = re.compile(r"(?P<fault>[a-z-]+)@(?P<node>[-.a-z0-9]+)")
 

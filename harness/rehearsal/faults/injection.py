@@ -40,7 +40,7 @@ EXEC_METHODS = (
     *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     "remove_chassis",
 )
-"""The changes that run as commands in a pod or on a node."""
+"""The executor methods that change the cluster by running a command in a pod or on a node."""
 
 INSTANT_INTERFERENCE = (
     *(OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL),
@@ -53,13 +53,13 @@ STALE_POLLS = 3
 SLOW_RESPONSE_SECONDS, SLOW_PERIOD_SECONDS = 15.0, 120.0
 CLOCK_JUMP_SECONDS = 3600.0
 AUTOMATION_KICK_SECONDS = 60.0
-"""The simulated seconds for which automation keeps kicking unknown servers."""
+"""The simulated seconds for which the ``auto-kick`` fault keeps kicking the servers that were not members initially."""
 
 T = TypeVar("T")
 DuePredicate = Callable[[PlannedFault], bool]
 """A predicate that returns whether a fault is due now."""
 Chooser = Callable[[str, int], int]
-"""A function that takes the name of a choice and a limit, and returns a number below the limit."""
+"""A source of random choices. It takes the name of a choice and a limit, and returns a number below the limit."""
 
 
 class NoEffect(BaseException):
@@ -92,9 +92,10 @@ class InjectedFault:
             self.changed |= self._lab.inject(fault)
 
     def update_context(self) -> None:
-        """Lower the recorded number of running members while this fault is still harmless.
+        """Update the recorded number of running members, if this fault has not started to do damage yet.
 
-        A disk that drops writes does no damage until its node loses power, and fewer members may be running by then.
+        A disk that drops writes does no damage until its node loses power. Fewer members may be running by then, so the
+        lowest number up to that time is recorded.
         """
         if self._lab.now() < self._harmless_until:
             running = min(self.context.running_members, fault_context(self._lab.view(), "").running_members)
@@ -117,11 +118,11 @@ class InjectedFault:
 class FaultInjector(ExecutorWrapper):
     """An executor wrapper that injects the faults of ``case`` into ``lab``.
 
-    ``observer`` is notified of the exemptions that faults cause, and checks the actions of other operators. ``reached``
-    is called at every injection point, before any fault is injected. ``affected_nodes`` names the nodes that faults
-    targeted, and ``unhealed_nodes`` names those that stay broken at the end.
+    ``observer`` checks the invariants, including for the actions of other operators. It is notified of the exemptions
+    that faults cause. ``reached`` is called at every injection point, before any fault is injected there.
 
-    Raises :class:`BadInput` if the lab does not support one of the faults.
+    ``affected_nodes`` names the nodes that faults targeted, and ``unhealed_nodes`` names those that stay broken at the
+    end. Raises :class:`BadInput` if the lab does not support one of the faults.
     """
 
     def __init__(
@@ -221,14 +222,14 @@ class FaultInjector(ExecutorWrapper):
     def heal(self, choose: Chooser) -> None:
         """End all network, machine and disk faults.
 
-        If ``case.core`` is set, some nodes may stay broken. ``choose`` is called once to select them.
+        With partial healing (``case.core``), some nodes may stay broken. ``choose`` makes that random choice once.
         """
         if self._case.core and self._healed:
             return
         self._healed = True
         fired = [fault for _, fault, _ in self._lab.fired()]
         if self._case.core and self._broken_nodes:
-            # Select the nodes that stay broken.
+            # Only nodes whose loss leaves a quorum may stay broken.
             candidates = partial_heal.tolerable_failure_sets(self._lab.view(), [*self._broken_nodes])
             self.unhealed_nodes = candidates[choose(partial_heal.BROKEN_NODES_CHOICE, len(candidates))]
             message = (
@@ -333,9 +334,7 @@ class FaultInjector(ExecutorWrapper):
     # -- Faults --
 
     def _pop_due_faults(self, position: Position) -> list[PlannedFault]:
-        """Remove and return the faults that are planned for ``position`` (such as before or after) of the current
-        step.
-        """
+        """Return the faults that are planned for ``position`` in the current step, and remove them from the queue."""
 
         def is_due(planned: PlannedFault) -> bool:
             return planned.step == self._step and planned.position is position
@@ -436,7 +435,8 @@ class FaultInjector(ExecutorWrapper):
                 partitioned = partitions[-1].nodes if partitions and partitions[-1].kind is kind else ()
                 fault = Fault(kind, tuple(dict.fromkeys((*partitioned, node))))
             if kind in CLEARING_FAULTS and self._case.core:
-                continue  # With partial healing, faults are healed only at the end.
+                # Do not schedule the end of the fault. With partial healing, faults last until the end of the run.
+                continue
             if delay:
                 self._lab.arm(FaultPlan((TimedFault(delay, fault),)))
             else:
@@ -481,7 +481,8 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.LETS_GO:
                 self._revert(injected, partial(second_operator.set_rollout_paused, paused=False))
             case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
-                # Runbooks and scripts do not use the executor for real clusters, whose behavior these faults model.
+                # These faults model the behavior of ovnswap's executor for real clusters. Runbooks and scripts do not
+                # use that executor, so the faults do not apply to them.
                 if is_guarded(self._case.wanted.procedure):
                     self._active_operator_faults[operator_fault] = injected, self._lab.now()
             case OperatorFault.DIES:
@@ -491,7 +492,8 @@ class FaultInjector(ExecutorWrapper):
     def _revert(self, injected: InjectedFault, action: Callable[[LabExecutor], bool]) -> None:
         injected.changed = action(self._lab)
         if injected.changed:
-            self._context.exempt_quorum_loss(self._lab.now())  # No operator controls the resulting rollout.
+            # The revert starts an uncontrolled rollout, so do not blame the procedure for a quorum loss during it.
+            self._context.exempt_quorum_loss(self._lab.now())
 
     def _kick(self, injected: InjectedFault) -> None:
         if self._automation.kick_unlisted_servers(ObservedExecutor(self._lab, self._observer, AUTOMATION)):

@@ -1,8 +1,8 @@
 """Heal only a random subset of the broken nodes at the end of a run.
 
 A test that always heals every node cannot detect a cluster that waits for a node it does not need. Some nodes therefore
-stay broken, provided that the rest form a majority of every configuration. The rest must then become healthy on their
-own (TigerBeetle's VOPR: "liveness on a core").
+stay broken, provided that the other nodes form a majority of every Raft configuration. Those other nodes must then
+become healthy on their own (TigerBeetle's VOPR: "liveness on a core").
 """
 
 from __future__ import annotations
@@ -65,9 +65,9 @@ def _keeps_quorum(
 
 
 def partitions_to_restore(done: Sequence[Fault], left: Sequence[str]) -> Iterator[Fault]:
-    """Yield the faults that partition the nodes that must stay broken (``left``) again, after the network was healed.
+    """Yield the network faults to inject again after healing, so that the nodes in ``left`` stay broken.
 
-    ``done`` lists the faults injected so far, in order.
+    Healing the network ends all network faults together. ``done`` lists the faults injected so far, in order.
     """
     partitions = [fault for fault in done if fault.kind is FaultKind.PARTITION]
     for fault in [*(other for other in done if other.kind is not FaultKind.PARTITION), *partitions[-1:]]:
@@ -91,9 +91,10 @@ def problems(view: ClusterView, left: Sequence[str]) -> list[str]:
 
 
 def explain_problems(view: ClusterView, left: Sequence[str], newcomer: str, words: Sequence[str]) -> tuple[str, ...]:
-    """Prefix each problem message in ``words`` with the node that causes it, out of the still broken nodes ``left``.
+    """Prefix each problem message in ``words`` with the name of the deliberately broken node that causes it.
 
-    Return an empty tuple if any problem is not explained by a broken node.
+    ``left`` lists the nodes that were left broken, and ``newcomer`` is the joining node. Return an empty tuple if any
+    problem is not explained by a broken node.
     """
     nodes = {problem: _responsible_node(view, left, newcomer, problem) for problem in words}
     return tuple(f"{nodes[problem]} was left broken: {problem}" for problem in words) if all(nodes.values()) else ()
@@ -101,7 +102,8 @@ def explain_problems(view: ClusterView, left: Sequence[str], newcomer: str, word
 
 def _responsible_node(view: ClusterView, unhealed: Sequence[str], new_node: str, problem: str) -> str:
     nodes = [node for node in view.nodes if node.name in unhealed]
-    if (mismatch := find_tag(problem, ValueMismatch)) is not None:  # The address lists may differ only in broken nodes.
+    # A wrong address list is explained only if every address that differs belongs to a broken node.
+    if (mismatch := find_tag(problem, ValueMismatch)) is not None:
         differing = mismatch.hosts
         return (
             next((n.name for n in nodes if n.address in differing), "")

@@ -29,14 +29,14 @@ RETRY_DELAY = 150.0
 
 
 class _Left(BaseException):
-    """Ends the second operator's thread. A BaseException, so that no ``except Exception`` of a step catches it."""
+    """Raised to end the second operator's thread. It is a BaseException so that steps do not catch it."""
 
 
 class SecondOperator(ExecutorWrapper):
     """An operator that creates a plan and runs it in its own thread.
 
-    ``tell`` receives its progress messages. ``changed`` records whether it modified the cluster, and ``done`` whether
-    it finished.
+    ``make`` builds the plan, and ``tell`` receives the progress messages. ``changed`` records whether the operator
+    modified the cluster, and ``done`` whether it finished.
     """
 
     def __init__(self, lab: LabExecutor, make: Callable[[], Plan], tell: Callable[[str], None]) -> None:
@@ -143,10 +143,7 @@ class OutdatedAutomation:
     # -- Configuration --
 
     def revert_node_ips(self, lab: LabExecutor) -> bool:
-        """Raised to end the second operator's thread.
-
-        It is a BaseException, so that a step's ``except Exception`` does not catch it.
-        """
+        """Restore ovn-central's NODE_IPS to its value from before the plan started. Return whether it changed."""
         old, new = self.view.workload(CENTRAL), lab.view().workload(CENTRAL)
         return old is not None and new is not None and _revert_env(lab, old, new, NODE_IPS)
 

@@ -1,4 +1,7 @@
-"""Generate pairwise covering arrays: small sets of rows that contain every allowed pair of values."""
+"""Generate pairwise covering arrays, which are small sets of test inputs for pairwise testing.
+
+Each input (row) has one value for each variable (factor). Every allowed pair of values appears in at least one row.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,10 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 
 CompatibilityCheck = Callable[[int, int, int, int], bool]
-"""``meets(a, b, c, d)`` returns whether value b of factor a and value d of factor c may share a row (a < c)."""
+"""A function of (a, b, c, d) that returns whether value b of factor a may share a row with value d of factor c.
+
+It is always called with a < c.
+"""
 
 Pair = tuple[int, int, int, int]
 

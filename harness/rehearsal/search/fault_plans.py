@@ -19,7 +19,10 @@ from harness.rehearsal.search.single_faults import InjectionPoint, pseudorandom_
 from harness.tape import ScheduleSource
 
 PCT_DEPTHS = (0, 2, 3, 4)
-"""The ways to sample random delays. 0 is uniform, and d > 0 uses priorities that change d - 1 times (PCT)."""
+"""The ways to sample random delays, as values for the ``depth`` of :class:`harness.tape.ScheduleSource`.
+
+0 samples uniformly. A value d > 0 makes some components consistently slow, and changes them d - 1 times in a run.
+"""
 PAIR_STRATEGIES = ("covering", "all")
 """The strategies for two faults per run: a pairwise covering array, or every possible pair."""
 
@@ -50,16 +53,16 @@ def with_schedules(cases: Sequence[Case], sources: Sequence[ScheduleSource]) -> 
 
 
 def _with_nth_schedule(case: Case, number: int, source: ScheduleSource) -> Case:
-    """Return ``case`` with the schedule ``source``. Except in the first schedule, some nodes may stay broken."""
+    """Return ``case`` with the delays of ``source``. If ``number`` is above 0, some nodes may stay broken."""
     return replace(case.with_schedule(source), core=case.core or number > 0)
 
 
 def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> list[Case]:
-    """Order ``cases`` so that the early runs cover the whole procedure.
+    """Order ``cases`` so that a rehearsal that stops early has still covered the whole procedure.
 
-    Each round contains one case for each (step, fault type) combination. A round starts with the steps that modify the
-    cluster (``changing``), and varies the step and the fault type together. Its first few dozen cases therefore include
-    each of these steps and each fault type.
+    The result consists of rounds, each with one case for every (step, fault type) combination. A round starts with the
+    steps that modify the cluster, whose numbers are in ``changing``. Both the step and the fault type vary from one
+    case to the next, so the first few dozen cases include each of these steps and each fault type.
     """
     kinds = {
         name: number for number, name in enumerate(sorted({fault.trouble for case in cases for fault in case.hits}))
@@ -69,7 +72,8 @@ def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> li
     for case in pseudorandom_order(cases):
         cell = tuple((fault.step, fault.trouble) for fault in case.hits)
         diagonal = sum(kinds[fault.trouble] - fault.step for fault in case.hits[:1])
-        # Use a stride of two (every second fault type, then the rest), so that all types appear early.
+        # Cases with the same diagonal pair each step with a different fault type. Take every second diagonal first, so
+        # that all fault types appear early.
         is_read_only = all(fault.step not in changing for fault in case.hits)
         ranked.append((counts[cell], is_read_only, 2 * diagonal % max(1, len(kinds)), case))
         counts[cell] += 1
@@ -115,7 +119,9 @@ class AllPairs:
     def __iter__(self) -> Iterator[Case]:
         for index in shuffled_indexes(len(self)):
             pair, number = divmod(index, len(self._sources))
-            second = (1 + isqrt(1 + 8 * pair)) // 2  # For second fault n, n(n-1)/2 pairs have a smaller second fault.
+            # Pairs are numbered in order of their second fault, and n(n-1)/2 pairs come before second fault n. Solve
+            # for n.
+            second = (1 + isqrt(1 + 8 * pair)) // 2
             faults = self._faults[pair - comb(second, 2)], self._faults[second]
             yield _with_nth_schedule(replace(self._case, hits=faults), number, self._sources[number])
 

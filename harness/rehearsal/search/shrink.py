@@ -1,7 +1,7 @@
-"""Shrink a failing case by minimizing its faults, then its deviations from the default schedule, then its nodes.
+"""Shrink a failing case by minimizing its faults, then its random delays, then its nodes.
 
 Every candidate is an ordinary case, so the result can be replayed. A candidate must fail with the same verdict and the
-same kind of reason, unless the caller supplies its own predicate as ``same``.
+same kind of reason, unless the caller supplies its own predicate as ``is_same_failure``.
 """
 
 from __future__ import annotations

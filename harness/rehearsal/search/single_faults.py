@@ -1,7 +1,8 @@
 """Enumerate the single faults of a procedure: each fault type, at each injection point, on each involved node.
 
-The injection points come from a fault-free run, so a skipped step has no DURING point. AFTER one step is the same
-instant as BEFORE the next, so AFTER is used only for the last step.
+An injection point is a position before, during or after a step. The points come from a fault-free run, so a step that
+is skipped there has no DURING point. The point after one step is the same instant as the point before the next, so
+AFTER is used only for the last step.
 """
 
 from __future__ import annotations
@@ -74,7 +75,8 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
         lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
         try:
             Runner(lab, plan, watch=watch, pace=Pace(case.pace)).run()
-        except Interrupted:  # The user interrupted the search for injection points, so it must not continue.
+        # Ctrl-C must end the rehearsal, instead of letting it continue with an incomplete list of points.
+        except Interrupted:
             raise KeyboardInterrupt from None
         except (StepFailed, Inconclusive):
             pass
@@ -87,7 +89,10 @@ def pseudorandom_order(cases: Sequence[Case]) -> list[Case]:
 
 
 def _sort_key(case: Case) -> bytes:
-    """Return the pseudorandom sort key of ``case``, which has been stable since the first release."""
+    """Return the pseudorandom sort key of ``case``.
+
+    The hashed text uses the former class name ``Hit``, so that the order stays the same as in the first release.
+    """
     text = repr((case.seed, case.hits)).replace("PlannedFault(", "Hit(")
     return hashlib.sha256(text.encode()).digest()
 
