@@ -19,6 +19,8 @@ class ProblemKind(Enum):
     """An action of the procedure destroyed the last copy of some rows."""
     KICK_BY_AUTOMATION = auto()
     """Automation kicked a member while another kick was still uncommitted."""
+    LEFT_PAUSED = auto()
+    """A rollout is still paused at the end of the run."""
     CAUSE_IN_LOG = auto()
     """A pod is not Ready, and its reason includes a cause that was found in its log."""
     NOT_QUERIED = auto()

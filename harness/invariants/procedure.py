@@ -663,7 +663,7 @@ class RolloutRestored(Invariant):
         for workload in end.view.workloads:
             before = end.before.workload(workload.name) if end.before is not None else None
             if workload.paused and (before is None or not before.paused or before.min_ready_seconds == BRAKE):
-                problems.append(f"{workload.ref} was left paused")
+                problems.append(tag(f"{workload.ref} was left paused", ProblemKind.LEFT_PAUSED))
             if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):
                 continue
             if workload.min_ready_seconds != before.min_ready_seconds:

@@ -10,7 +10,7 @@ one of these conditions:
 * The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
 * The fault wiped or reverted a disk, and does the same damage after the recovery has finished.
 * The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
-* The only problem is that another operator paused a rollout that the procedure neither pauses nor resumes.
+* The only problem is that another operator paused the rollout, and no later step pauses or resumes it.
 * The only problem is that automation kicked a member while the procedure's kick was in progress.
 
 The idle cluster has the size from either before or after the procedure. The smaller size is used if it covers all
@@ -31,10 +31,9 @@ from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
-from harness.invariants.procedure import RolloutRestored
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import AwaitInOrder, ListPods, ResumeRollout, Step
+from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
 from harness.procedures.steps.leadership import request_transfer
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -97,11 +96,11 @@ class Controls:
         if fault.hands is not None:
             if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
                 return f"{planned.trouble} kicked a member during another kick, which the procedure cannot prevent"
+            if reason := explain_foreign_pause(summary):
+                return reason
             steps = _plan_steps(replace(case, hits=()))
             if fault.hands is fault_catalogue.OperatorFault.HOLDS:  # Find the step before the rollout's final resume.
                 step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
-                if not step_numbers and violated_invariants(summary) == [RolloutRestored.id]:
-                    return f"{planned.trouble} pauses a rollout that the procedure does not use or change"
             else:  # Find the last step that verifies the health of ovn-central.
                 step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
             is_late = (
@@ -184,6 +183,28 @@ class Controls:
             if summary.has_failed and summary.moments:
                 failed.append((summary.moments[0], summary))
                 yield failed[-1]
+
+
+def explain_foreign_pause(summary: RunSummary) -> str:
+    """Return an explanation if the run's only problem is a pause that belongs to another operator, or else "".
+
+    The pause belongs to the other operator if no later step pauses or resumes the rollout. A procedure must not undo
+    such a pause.
+    """
+    case = summary.case
+    if summary.verdict is not Verdict.STUCK or len(case.hits) != 1 or len(summary.moments) != 1:
+        return ""
+    planned = case.hits[0]
+    if fault_catalogue.get_fault(planned.trouble).hands is not fault_catalogue.OperatorFault.HOLDS:
+        return ""
+    if not all(has_tag(reason, ProblemKind.LEFT_PAUSED) for reason in summary.reasons):
+        return ""
+    # A fault that is injected before a step precedes that step's action.
+    first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
+    steps = _plan_steps(replace(case, hits=()))
+    if any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:]):
+        return ""
+    return f"{planned.trouble} paused the rollout at a time when the procedure did not control it"
 
 
 def _plan_steps(case: Case) -> tuple[Step, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from harness.addons.gate.result import FailureMode
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
-from harness.rehearsal.control_run import Controls
+from harness.rehearsal.control_run import Controls, explain_foreign_pause
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.single_run import Verdict
@@ -33,7 +33,7 @@ def find_exemption(failure: FailureMode, verb: str, controls: Controls | None = 
         if is_lost and not is_target:
             return f"the plan stops because {hits[0].node} is permanently down, and that member must be replaced first"
     if operator_fault is not None:
-        return ""
+        return explain_foreign_pause(run)
     # The pod of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle).
     is_only_incomplete = all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
     if verb == PlanVerb.REPAIR and is_lost and is_target and is_only_incomplete:

@@ -13,6 +13,7 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
+from harness.rehearsal.control_run import explain_foreign_pause
 from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason
@@ -233,16 +234,16 @@ def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
 def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[FailureMode]:
     """Group the failed runs by kind of failure, and select the shortest run of each group.
 
-    Unsafe groups come first, then those that need the fewest faults, then the most frequent.
+    Unsafe groups come first, then those that need the fewest faults, then the most frequent. An exemption
+    applies to a whole group, so pauses that belong to another operator are not grouped with the procedure's own.
     """
-    grouped: dict[tuple[Verdict, str], list[tuple[str, ClusterVariant, RunSummary]]] = {}
+    grouped: dict[tuple[Verdict, str, bool], list[tuple[str, ClusterVariant, RunSummary]]] = {}
     for stage, shape, summary in runs:
         if is_failed_run(summary, shape):
-            grouped.setdefault((summary.verdict, normalize_reason(summary.reasons[0])), []).append(
-                (stage, shape, summary)
-            )
+            key = summary.verdict, normalize_reason(summary.reasons[0]), bool(explain_foreign_pause(summary))
+            grouped.setdefault(key, []).append((stage, shape, summary))
     failures = []
-    for (verdict, kind), group in grouped.items():
+    for (verdict, kind, _), group in grouped.items():
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes, release = {variant for _, variant, _ in group}, shape.versions.kube_ovn

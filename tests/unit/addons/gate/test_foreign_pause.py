@@ -1,0 +1,57 @@
+"""The gate tolerates a rollout pause that belongs to another operator, but not one that the procedure left."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, cluster_variants
+from harness.addons.gate.excuses import find_exemption
+from harness.addons.gate.result import group_failures
+from harness.addons.gate.subject import built_in_subjects
+from harness.procedures.steps import ResumeRollout
+from harness.rehearsal import single_run
+from harness.rehearsal.case import PlannedFault
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import violated_invariants
+from tests.support import step_lookup
+
+VARIANT = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
+
+
+def rehearse(fault: str) -> RunSummary:
+    (subject,) = built_in_subjects("guarded:remove", (3,))
+    run = single_run.run(step_lookup.hit(subject.case(VARIANT), fault))
+    assert (run.verdict, violated_invariants(run)) == (Verdict.STUCK, ["P13"]), run.reasons
+    return run
+
+
+def exemptions(*runs: RunSummary) -> list[bool]:
+    failures = group_failures([("faults", VARIANT, run) for run in runs])
+    return sorted(bool(find_exemption(failure, "remove")) for failure in failures)
+
+
+@pytest.fixture(scope="module")
+def late_pause() -> RunSummary:
+    return rehearse("set OVN_DB_IPS of ovs-ovn:during:foreign-pause")
+
+
+def test_pause_after_final_resume_is_exempt(late_pause: RunSummary) -> None:
+    assert exemptions(late_pause) == [True]
+
+
+def test_pause_does_not_exempt_other_problem(late_pause: RunSummary) -> None:
+    other = "P13: deployment/ovn-central was left with minReadySeconds 30 (originally 0)"
+    assert exemptions(replace(late_pause, reasons=(*late_pause.reasons, other))) == [False]
+
+
+@pytest.mark.parametrize("fault", ["1:before:foreign-pause", "23:during:operator-dies"])
+def test_pause_that_procedure_had_to_end_is_not_exempt(late_pause: RunSummary, fault: str) -> None:
+    own_pause = replace(late_pause, case=replace(late_pause.case, hits=(PlannedFault.parse(fault),)))
+    assert exemptions(late_pause, own_pause) == [False, True]
+
+
+def test_procedure_that_skips_resume_is_not_exempt(late_pause: RunSummary, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ResumeRollout, "satisfied", lambda *_: True)
+    assert exemptions(late_pause, rehearse("pause ovn-central:before:foreign-pause")) == [False, True]
