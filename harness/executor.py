@@ -285,3 +285,13 @@ class LabExecutor(Executor, Protocol):
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         """Return the test client's rows that the server on ``node`` serves now, or None if it does not respond."""
+
+
+def file_damage(executor: Executor, database: Database, node: str) -> str:
+    """Check the file of ``database`` on ``node`` now, and return the reason why a server could not start from it.
+
+    Executors provide this through an optional ``file_damage`` method. The result is "" if no damage was found. That
+    includes a check that could not finish, which does not block a change (see the finding ``file-not-verified``).
+    """
+    check: Callable[[Database, str], str] | None = getattr(executor, "file_damage", None)
+    return check(database, node) if check is not None else ""

@@ -11,6 +11,8 @@ from dataclasses import replace
 
 from harness.cluster.view import MemberStatus, Report
 
+MAX_CHECK_ATTEMPTS = 3
+"""How often a file must be rejected to count as damaged. A record that the server is writing appears truncated."""
 _DAMAGE_MESSAGE_PATTERN = re.compile(
     r": record \d+ (?!truncates log from \d+ to \d+ entries$|shows that)|syntax error|\(End of file\)|parse error|"
     r"unexpected file format|cannot identify file type|error reading record|Parsing raft \w+ failed|"

@@ -23,6 +23,7 @@ from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal
@@ -40,6 +41,7 @@ from harness.rehearsal.verdict import (
 )
 from harness.runner import Pace
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
 
@@ -231,6 +233,9 @@ class RehearsalRun:
 
     def _plan(self) -> Plan:
         view = self._lab.view()
+        is_rerun = bool(self._outcomes) and self._outcomes[-1] != "done"
+        if is_rerun and is_guarded(self._request.procedure) and self._request.verb in MEMBERSHIP_VERBS:
+            view = add_file_damage(self._lab, view)  # A fault may have damaged a file, and `apply` would detect that.
         plan = build_plan(self._request, view, self._lab.files)
         return mutations.apply_mutation(plan, self._case.mutation, view) if self._case.mutation else plan
 

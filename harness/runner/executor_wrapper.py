@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
+from harness.cluster import Database
 from harness.cluster.faults import FaultKind
-from harness.executor import Capability, Executor, LabExecutor, NodeCommands, Reply, Timing, previous_log
+from harness.executor import Capability, Executor, LabExecutor, NodeCommands, Reply, Timing, file_damage, previous_log
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -94,6 +95,9 @@ class ExecutorWrapper:
 
     def previous_log(self, pod: str, lines: int) -> Reply:
         return previous_log(self.inner, pod, lines)
+
+    def file_damage(self, database: Database, node: str) -> str:
+        return file_damage(self.inner, database, node)
 
     # -- act ----------------------------------------------------------------------------------------------------
 

@@ -16,7 +16,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, R
 from harness.cluster.addresses import host_of
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import LAST_COPY
-from harness.cluster.file_problem import FileProblem
+from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
 from harness.cluster.status_precedence import resolve_poll
 from harness.cluster.view import OVS_POD_SELECTOR
@@ -174,6 +174,11 @@ class KubernetesExecutor(ClusterExecutor):
     def verify_files(self, view: ClusterView) -> ClusterView:
         """Check the file of each running member once. Return ``view`` with the results, which later views include."""
         return self._file_verifier.verify(view)
+
+    def file_damage(self, database: Database, node: str) -> str:
+        """Check one file again, ignoring earlier results. See :func:`harness.executor.file_damage`."""
+        problem = self._check_file(node, database)
+        return problem.error if problem is not None and problem.state is FileState.DAMAGED else ""
 
     def _check_file(self, node: str, database: Database) -> FileProblem | None:
         return self.directories.check_file(node, list(self._list_pods(fields=f"spec.nodeName={node}")), database.file)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Database
-from harness.cluster.file_check import reports_damage, with_file_damage
+from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, reports_damage, with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
@@ -14,8 +14,6 @@ from harness.executors.kube.pod_exec import ExecResult
 
 CHECK_FILE_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + 'ovsdb-tool check-cluster "$1/$2"\n'
 
-MAX_CHECK_ATTEMPTS = 3
-"""How often a file must be rejected to count as damaged. A record that the server is writing appears truncated."""
 _NO_RECORDS = "all logs are empty"
 """The error for a file that has only a snapshot, from which a server can start."""
 

@@ -24,6 +24,7 @@ from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_stat
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
+from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, reports_damage
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
@@ -446,6 +447,14 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         leaders = [(status.term, host.address) for host, status in statuses if status is not None and status.is_leader]
         term, address = max(leaders, default=(0, ""))
         return address, term
+
+    def file_damage(self, database: Database, node: str) -> str:
+        path = self.machines.require_machine(node).database_path(database)
+        for _ in range(MAX_CHECK_ATTEMPTS):
+            reply = self._run("ovsdb-tool", "check-cluster", str(path))
+            if reply.ok or not reports_damage(reply.text):
+                return ""
+        return reply.text.removeprefix("ovsdb-tool: ")
 
     def check_files(self, database: Database) -> Reply | None:
         paths = [host.database_path(database) for host in self.machines.hosts.values()]

@@ -9,7 +9,7 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker, LeaderFlags
 from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
-from fake_raft import Network, ServerStatus, VirtualClock, by_version
+from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
@@ -255,6 +255,12 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         terms = {str(database.raft_port): self._highest_term(database) for database in databases}
         message_trace.at_next_election(self.machines.world.network, self._raft_clock, terms, act)
         return True
+
+    def file_damage(self, database: Database, node: str) -> str:
+        disk = self._machine(node).disks.get(database)
+        if disk is None:
+            return f"{database.file} is missing or unreadable"
+        return check_file(disk, self.machines.world.profile)
 
     def check_files(self, database: Database) -> Reply | None:
         return None

@@ -35,6 +35,7 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale, SetEnv
+from harness.procedures.steps.file_guard import require_intact_files
 from harness.procedures.steps.leadership import (
     SETTLE_TIMEOUT,
     KeepTogether,
@@ -277,8 +278,15 @@ class KeepPodForLast(Step):
 def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_hosts: tuple[str, ...] = ()) -> None:
     """Transfer leadership away from ``pod``, delete it, and wait until all servers are healthy again."""
     transfer_leadership_away(executor, pod.node, isolated_hosts)
+
+    def can_restart() -> bool:
+        if health.all_problems(view := executor.view()):
+            return False
+        require_intact_files(executor, view, pod)
+        return not health.all_problems(executor.view())  # Checking a large file can take a minute.
+
     # Check again, because another member may have failed during the leadership transfer.
-    executor.wait(lambda: not health.all_problems(executor.view()), deadline, "all servers to be healthy again")
+    executor.wait(can_restart, deadline, "all servers to be healthy again")
     executor.delete_pod(pod.name)
 
     def has_recovered() -> bool:
@@ -513,6 +521,16 @@ class RollNextPod(Step):
             fatal=True,
         )
 
+    def _can_restart_next(self, executor: Executor) -> bool:
+        """Return whether the next pod can be replaced now. Raise :class:`StepFailed` if its files are damaged."""
+        if self.blocked(view := executor.view()) is not None:
+            return False
+        victim = _find_next_victim(view)
+        if victim is None or victim.address not in view.node_ips or self.stage(view) is not RolloutStage.OUTDATED:
+            return True  # No server will start from these files.
+        require_intact_files(executor, view, victim)
+        return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
+
     def act(self, executor: Executor, view: ClusterView) -> None:
         min_ready = (
             central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
@@ -542,9 +560,7 @@ class RollNextPod(Step):
                 executor.annotate_pod(victim.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
             transfer_leadership_away(executor, victim.node if victim is not None and victim.ready else None, self.apart)
             # Check again, because another member may have failed during the leadership transfer.
-            executor.wait(
-                lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, "all other servers to be healthy"
-            )
+            executor.wait(lambda: self._can_restart_next(executor), SETTLE_TIMEOUT, "all other servers to be healthy")
             if self.stage(executor.view()) is RolloutStage.HELD:
                 return  # NODE_IPS was reverted. A later step reports that.
 

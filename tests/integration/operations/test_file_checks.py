@@ -8,6 +8,7 @@ import pytest
 
 from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import Database
+from harness.cluster.file_check import MAX_CHECK_ATTEMPTS
 from harness.errors import ExitCode
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
@@ -15,16 +16,16 @@ APPLY = ("--yes", "--no-writes")
 GAP = "/etc/ovn/ovnsb_db.db: record 9 with index 61 skips past expected index 58"
 
 
-def fail_check(monkeypatch, message: str, code: int = 1, times: int = 100) -> None:
-    """Make ``check-cluster`` fail for the sb file on B, at most ``times`` times."""
-    inside, failures = Containers.container_shell, iter(range(times))
+def fail_check(monkeypatch, message: str, code: int = 1, times: int = 100, passes: int = 0) -> None:
+    """Make ``check-cluster`` fail for the sb file on B at most ``times`` times, after ``passes`` successful checks."""
+    inside, failures = Containers.container_shell, iter([False] * passes + [True] * times)
 
     def patched(self, pod, container):
         shell = inside(self, pod, container)
         original = shell.programs["ovsdb-tool"]
 
         async def run(call):
-            if "check-cluster" in call.words and "ovnsb" in call.words[-1] and next(failures, None) is not None:
+            if "check-cluster" in call.words and "ovnsb" in call.words[-1] and next(failures, False):
                 return call.fail(message, code)
             return await original(call)
 
@@ -56,6 +57,17 @@ def test_apply_restarts_no_pod_if_file_is_damaged(operators, monkeypatch):
     result = operators.type("apply", "replace", C, "--with", D, *APPLY)
     assert result.exit_code == ExitCode.REFUSED, result.output
     assert [pod.name for pod in operators.lab.view().pods] == pods
+
+
+@pytest.mark.slow
+def test_apply_stops_at_file_damaged_after_preflight_and_resumes_once_it_is_intact(operators, monkeypatch):
+    fail_check(monkeypatch, GAP, times=MAX_CHECK_ATTEMPTS, passes=1)
+    pod = operators.lab.view().central_pod(B).name
+    result = operators.type("apply", "add", D, *APPLY)
+    assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
+    assert operators.lab.view().central_pod(B).name == pod
+    result = operators.type("apply", "add", D, *APPLY)
+    assert result.exit_code == ExitCode.OK, result.output
 
 
 @pytest.mark.slow

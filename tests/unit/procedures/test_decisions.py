@@ -47,6 +47,9 @@ class ScriptedExecutor:
     def files(self, node):
         return self.scenes[0].files(node)
 
+    def file_damage(self, _database, _node):
+        return ""
+
     def status(self, database, node):
         return self.view().report(database, node)
 

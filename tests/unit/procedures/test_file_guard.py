@@ -1,0 +1,52 @@
+"""A run does not restart a member whose database file was damaged after the preflight checks."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.cluster.spec import ClusterSpec, Versions
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.request import PlanRequest
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.statistics import violated_invariants
+from tests.support.messages import mentions
+
+FIRST, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane3"
+GAP_ON_FIRST_MEMBER = Case(
+    PlanRequest("guarded", "add", THIRD),
+    ClusterSpec(members=2, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5")),
+    (PlannedFault.parse(f"2:before:disk-full@{FIRST}"),),
+    moved=True,
+)
+"""The full disk leaves a gap in the file of the member that bootstrapped the cluster, which is now a follower."""
+
+
+def test_rollout_stops_before_restarting_member_with_damaged_file() -> None:
+    run = single_run.run(GAP_ON_FIRST_MEMBER)
+    assert (run.verdict, run.ends[0]) == (Verdict.REFUSED, "stopped"), run.reasons
+    assert mentions(run.reasons[0], FIRST, "skips past expected index")
+
+
+def test_restart_with_damaged_file_is_reported_as_loss_of_committed_entries(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda *_: "")
+    run = single_run.run(GAP_ON_FIRST_MEMBER)
+    assert run.verdict is Verdict.UNSAFE
+    assert {"S5", "S17"} <= set(violated_invariants(run))
+
+
+def test_reordering_restart_stops_at_member_with_damaged_file(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without pod deletion costs, the run deletes pods itself so that the old node's pod becomes the oldest."""
+    monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda *_: "syntax error")
+    deleted: list[str] = []
+    monkeypatch.setattr(SimulatedExecutor, "delete_pod", lambda _, pod: deleted.append(pod))
+    case = Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec(versions=Versions((1, 20), "v1.15.24", "3.1")))
+    run = single_run.run(case)
+    assert (run.verdict, run.ends[0], deleted) == (Verdict.REFUSED, "stopped", [])
+
+
+def test_damaged_file_on_old_node_does_not_stop_removal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda _self, _db, node: "syntax error" * (node == THIRD))
+    run = single_run.run(Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec()))
+    assert (run.verdict, run.ends) == (Verdict.DONE, ("done",)), run.reasons
