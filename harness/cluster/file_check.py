@@ -18,7 +18,10 @@ _DAMAGE_MESSAGE_PATTERN = re.compile(
     r"unexpected file format|cannot identify file type|error reading record|Parsing raft \w+ failed|"
     r"has log entries only up to index|open failed \(No such file|\(Input/output error\)"
 )
-"""Messages with which ovsdb-tool rejects a file. Two of its messages about a record are only informational."""
+"""The messages with which ovsdb-tool rejects a file.
+
+Two messages that start with "record N" are excluded, because they are only informational.
+"""
 _STORAGE_PREFIX = "file check failed: "
 
 

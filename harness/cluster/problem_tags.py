@@ -22,7 +22,7 @@ class ProblemKind(Enum):
     LEFT_PAUSED = auto()
     """A rollout is still paused at the end of the run."""
     CAUSE_IN_LOG = auto()
-    """A pod is not Ready, and its reason includes a cause that was found in its log."""
+    """A pod is not Ready, and ``Pod.reason`` includes the cause that was found in the pod's log."""
     NOT_QUERIED = auto()
     """Servers were not queried, and are assumed to be up because other servers have heard from them."""
     NODE_NOT_FOUND = auto()

@@ -134,10 +134,11 @@ def _stopped_hosts(action: OperatorAction) -> frozenset[str]:
 
 
 class WorstMargin(Invariant):
-    """Checks that the procedure itself never causes a quorum loss (see :attr:`RunContext.forgiven`).
+    """Checks that the procedure itself never causes a quorum loss, and tracks each database's fault tolerance.
 
-    Losses that a fault causes are exempt, as are the kubelet's resulting restarts in the next three minutes. Restarts
-    within three minutes after quorum returns are also exempt, because probes failed until then.
+    A loss is exempt if faults on the hosts in :attr:`RunContext.forgiven` explain it. Probes fail while there is no
+    quorum, so the kubelet may then restart healthy servers. Further losses are therefore also exempt for three minutes
+    after an exempt loss, and for three minutes after quorum returns.
     """
 
     id = "P2"
@@ -206,7 +207,7 @@ class KickPrecondition(Invariant):
             leader = leaders[0][1]
             if leader.change_pending:
                 problems.append("another membership change is pending")
-            # Compare this with the leader's match index of each peer.
+            # The leader's commit index. Another server must have stored the entries up to this index.
             committed = leader.log_end - 1 - leader.uncommitted
             kicked_ids = {entry.sid4 for entry in leader.entry_at(host)}
             others = [entry for entry in leader.servers if entry.sid4 not in kicked_ids]
@@ -219,8 +220,8 @@ class KickPrecondition(Invariant):
 class KickConfirmed(Invariant):
     """Checks that a kick is committed before the same operator makes its next change or reports success.
 
-    Repeating the same kick is allowed. If the leader has dropped the kick, a leadership transfer is allowed too. Until
-    leadership has moved, a member may be unable to start, and the kick cannot be repeated.
+    Repeating the same kick is allowed. If the leader has dropped the kick, a leadership transfer is also allowed. The
+    transfer may be needed so that a member's pod can start, and the kick cannot be repeated until that member is back.
 
     A dropped kick is also ignored after a run has stopped with an error, because the next run plans from the actual
     members.
@@ -332,10 +333,10 @@ class FilesAfterRemoval(Invariant):
 
 
 class JoinSource(Invariant):
-    """Checks how each new server joins, that is, each server whose database file has not joined a cluster yet.
+    """Checks how a server with a new database file joins its cluster.
 
-    A server whose disk was wiped by a fault is exempt. Kube-OVN's start script rejoins it next to its stale member,
-    regardless of the procedure.
+    A server whose disk was wiped by a fault is exempt. Regardless of the procedure, Kube-OVN's start script makes it
+    join with a new ID while its old ID is still a member.
     """
 
     id = "P6"
@@ -366,13 +367,14 @@ RESTARTING_ACTIONS = ("delete_pod", "delete_pods", "set_env", "scale", "resume")
 
 
 class NewMemberVotes(Invariant):
-    """Checks that the new member votes when the procedure reports success, and before a kick if it is present.
+    """Checks that the new member is a voter when the procedure reports success.
 
-    The status "cluster member" does not prove that (ovsdb/raft.c).
+    If the new member has started to join, it must also be a voter before the old member is kicked. The status "cluster
+    member" does not prove that a server is a voter (ovsdb/raft.c).
 
-    A new member that has been a voter may temporarily lack a leader at the end. This is exempt if the cause is a fault,
-    or another actor that transfers leadership or restarts the leader or the new member. A member that has never been a
-    voter is not exempt.
+    A new member that has been a voter may temporarily lack a leader at the end. This is exempt if the cause is a
+    fault, or another actor that transfers leadership or restarts the leader or the new member. A member that has never
+    been a voter is not exempt.
     """
 
     id = "P7"
@@ -409,7 +411,9 @@ class NewMemberVotes(Invariant):
             return
         others = (health.member_hosts(act.view, database) for database in DATABASES if database is not act.database)
         if act.database in self._voted and any(hosts and kicked_host(act) not in hosts for hosts in others):
-            return  # This completes a removal. Waiting for a now unresponsive new member would lose quorum.
+            # The old member was already kicked from the other database, so this kick completes the removal. Waiting
+            # for a new member that has since become unresponsive would lose quorum.
+            return
         pair = act.view.leader(act.database)
         present = (
             [server.address for server in pair[1].servers] + [server.address for server in pair[1].adding]
@@ -649,8 +653,8 @@ class NotVacuous(Invariant):
 class RolloutRestored(Invariant):
     """Detects a rollout that was left paused, which no other property would notice.
 
-    A rollout that was already paused is exempt, unless it has ovnswap's minReadySeconds. An interrupted run then paused
-    it, and the next run must remove that value.
+    A rollout that was already paused before the run is exempt. The exception is a rollout that also had ovnswap's
+    minReadySeconds, because an interrupted run paused it, and this run must resume it.
     """
 
     id = "P13"
@@ -679,9 +683,10 @@ LAST_COPY_MESSAGE = "destroyed the last copy of the data"
 
 
 class LastCopy(Invariant):
-    """Protects the rows of a database that had no quorum when the procedure started, which cannot be re-replicated.
+    """Checks that a recovery preserves the rows of a database that had no quorum when the procedure started.
 
-    A copy counts on any disk and under any name, even on a node that is powered off.
+    Without quorum, these rows cannot be replicated again. A copy counts on any disk and under any file name, even on a
+    node that is powered off.
     """
 
     id = "P14"
@@ -710,7 +715,7 @@ NODE_REMOVAL_ACTIONS = ("delete_node", "stop_machine")
 
 
 class NodeAfterRemoval(Invariant):
-    """Checks that a member's node is not deleted, which would leave a permanently unresponsive member."""
+    """Checks that a node is not deleted while it is a member, which would leave a permanently unresponsive member."""
 
     id = "P15"
     statement = "A node is shut down permanently, and its Node object deleted, only after it has left both databases."

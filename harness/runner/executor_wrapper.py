@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 class ExecutorCall(Generic[T]):
-    """A call to a mutating executor ``method``, represented as a value that wrappers can inspect.
+    """A call to an executor method that changes the cluster, represented as a value that wrappers can inspect.
 
     ``method_name`` is the method name, and ``arguments`` are its arguments. :meth:`apply_to` makes the call.
     """
@@ -56,10 +56,10 @@ def _delegated(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate
 
 
 class ExecutorWrapper:
-    """An executor that delegates to ``inner`` and routes every mutation through :meth:`perform`.
+    """An executor that delegates to ``inner`` and routes every change to the cluster through :meth:`perform`.
 
-    A new kind of mutation is not available through a wrapper until it has a method here that creates an
-    :class:`ExecutorCall`.
+    If you add an executor method that changes the cluster, also declare it here with ``_intercepted``. Otherwise,
+    wrappers do not offer it.
     """
 
     def __init__(self, inner: LabExecutor) -> None:

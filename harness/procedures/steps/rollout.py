@@ -68,7 +68,8 @@ class SetMinReadySeconds(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         workload, target = view.workload(self.workload), self._target(view)
         current, saved = (workload.min_ready_seconds, dict(workload.saved)) if workload is not None else (0, {})
-        if target and not self.seconds:  # The view may predate the step that writes the annotation.
+        # The step that saves the annotation may not have run yet in this view, but the patch must still remove it.
+        if target and not self.seconds:
             saved[saved_fields.MIN_READY_SECONDS] = target
         patch = json.dumps(
             saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, target, current, saved), separators=(",", ":")
@@ -90,8 +91,8 @@ class SetMinReadySeconds(Step):
     def touches(self) -> ResourceAccess:
         """Return the resources that the step reads and writes.
 
-        A nonzero value marks the start of the controlled rollout. The step then also claims the labels and the pods, so
-        that it cannot be swapped with the steps that prepare the rollout.
+        A nonzero value marks the start of the controlled rollout. The step then also declares that it uses the labels
+        and the pods, so that it cannot be swapped with the steps that prepare the rollout.
         """
         if not self.seconds:
             return frozenset(), frozenset({"minReadySeconds"})
@@ -189,7 +190,8 @@ class KeepPodForLast(Step):
     Ready for longer until this pod has been Ready the longest. They restart one at a time, and all servers must be
     healthy in between. If the version is unknown, do both.
 
-    ``restarts`` tells the forecast whether this step restarts members. For ``apart``, see :class:`RollNextPod`.
+    ``restarts`` is true if the step restarts members, which the quorum forecast must account for. ``apart`` holds the
+    addresses of the old and the new node if they must not lead one database each (see :class:`KeepTogether`).
     """
 
     node: str
@@ -219,7 +221,8 @@ class KeepPodForLast(Step):
             for other in view.pods_of(CENTRAL)
             if other.node != self.node and other.ready and not other.terminating
         ]
-        # Kubernetes compares whole seconds, but the simulator reports fractions. Less than a second can be a tie.
+        # Kubernetes compares whole seconds, but the simulator reports fractions. Also include the pods that became
+        # Ready less than a second later, because they may tie with the kept pod.
         older = [other for other in others if other.ready_since is None or round(other.ready_since - since, 3) < 1.0]
         return tuple(sorted(older, key=lambda pod: pod.ready_since or 0.0))
 
@@ -321,7 +324,8 @@ class RollNextPod(Step):
     """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
 
     Attributes:
-        number: The position of this pod among the ``total`` outdated pods.
+        number: The number of pods that use the new template after this step.
+        total: The total number of ovn-central pods.
         last: The name of the old node, if its pod must be deleted after all others.
         newcomer: The address that joins Raft in this step, if any.
         leaver: The address of the old node, if any.
@@ -388,8 +392,8 @@ class RollNextPod(Step):
         commands = lines.roll_one_pod_commands(view, victim, None if removes_old_pod else awaited_node, self.newcomer)
         if removes_old_pod:
             return commands
-        # Check the status after minReadySeconds, because a resumed rollout deletes its pod even if another member
-        # fails.
+        # Wait for minReadySeconds before checking the status. Otherwise, the next resume would delete its pod only
+        # after that delay, even if another member has failed in the meantime.
         delay = (f"sleep {rollout_order.BRAKE}",) if self.number < self.total else ()
         return (
             *commands,
@@ -424,7 +428,8 @@ class RollNextPod(Step):
             return RolloutStage.OUTDATED
         remaining = outdated = rollout_order.outdated_pods(view, workload)
         has_all_pods = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
-        # Treat refused pods as outdated, because their ReplicaSet is about to re-create them from the old template.
+        # If a kubelet has rejected a pod, its ReplicaSet is about to re-create it from the old template. Such a pod
+        # therefore counts as outdated.
         if not has_all_pods:
             remaining += rollout_order.rejected_pods(view, workload)
         if len(remaining) > self.total - self.number or (
@@ -445,8 +450,8 @@ class RollNextPod(Step):
             return None
         if problem := self._check_placement(view):
             return problem
-        # The old node is a regular member until its pod is deleted. If it has just lost its files, it rejoins as a new
-        # server, and its pod must then stay.
+        # If the old node's pod is kept for last, that node must be healthy like any other member. It may have lost its
+        # files and be rejoining as a new server, and no pod may be deleted until it has done so.
         ignore = {self.newcomer, "" if self.last else self.leaver} - {""}
         if not self.accept_stall and (problems := health.all_problems(view, ignore=ignore)):
             return Problem(problems[0], why="a pod can be restarted only while all other servers are healthy")
@@ -459,9 +464,7 @@ class RollNextPod(Step):
         return next(filter(None, objections), None)
 
     def _check_placement(self, view: ClusterView) -> Problem | None:
-        """Return a problem if a member's new pod would not be created, could not be scheduled, or could not start on
-        its node.
-        """
+        """Return a problem if a member's new pod would not be created, or could not be scheduled or started."""
         (key, value), central, rerun = view.label, view.workload(CENTRAL), "then rerun this command"
         pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
         taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
@@ -539,7 +542,8 @@ class RollNextPod(Step):
         ready_for = min((view.at - pod.ready_since for pod in new if pod.ready_since), default=min_ready)
         # Clamp at 0 in case the node's clock is wrong.
         if self.stage(view) is RolloutStage.OUTDATED and (remaining := min_ready - max(0.0, ready_for)) > 0:
-            # Wait while still paused, because a resumed rollout deletes its pod even if another member fails.
+            # Wait out minReadySeconds while the rollout is still paused. Once resumed, it would delete its next pod
+            # after that delay, even if another member has failed in the meantime.
             with suppress(WaitTimeout):
                 executor.wait(lambda: self.tend(executor, executor.view()), remaining, "minReadySeconds to pass")
             executor.wait(
@@ -667,7 +671,7 @@ class ScaleIn(Scale):
     def pending(self, view: ClusterView) -> str | None:
         """Return None once the extra pod is deleted, or else a description of the wait.
 
-        If the rollout resumed earlier, it would treat that pod as the next one to replace.
+        The rollout must not resume before then, because it would treat the extra pod as the next one to replace.
         """
         count = sum(pod.active for pod in view.pods_of(self.workload))
         return (
