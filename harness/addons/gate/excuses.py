@@ -13,17 +13,17 @@ from harness.util.tagged_text import has_tag
 
 
 def find_exemption(failure: FailureMode, verb: str, controls: Controls | None = None) -> str:
-    """Return why the failure ``failure`` is not the procedure's fault, or "" if it counts against the procedure.
+    """Return why the procedure is not to blame for ``failure``, or "" if the failure counts against the procedure.
 
-    Only a run that gets stuck after a single fault can be exempt. ``controls`` caches the comparison runs that decide
-    this, so pass the same object for all failures.
+    Only a run that gets stuck after a single fault can be exempt. One reason is that the same fault also breaks an idle
+    cluster, which takes extra runs to check. ``controls`` caches those runs, so pass the same object for all failures.
     """
     run, hits = failure.shortest_run, failure.shortest_run.case.hits
     if failure.verdict is not Verdict.STUCK or len(hits) != 1:
         return ""
     operator_fault, is_lost = fault_catalogue.get_fault(hits[0].trouble).hands, hits[0].trouble == "node-loss"
     is_target = hits[0].node == run.case.wanted.node
-    # A plan that was supplied as a fixed list of steps cannot be regenerated after it stops.
+    # A plan that was supplied as a fixed list of steps cannot adapt to the fault, so stopping can be correct.
     if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):
         if operator_fault is OperatorFault.KICKS:
             return (
@@ -34,7 +34,8 @@ def find_exemption(failure: FailureMode, verb: str, controls: Controls | None = 
             return f"the plan stops because {hits[0].node} is permanently down, and that member must be replaced first"
     if operator_fault is not None:
         return explain_foreign_pause(run)
-    # The pod of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle).
+    # A repair cannot replace the pod of a dead node. Kubernetes keeps that pod until its kubelet responds (Kubernetes
+    # documentation, Pod Lifecycle).
     is_only_incomplete = all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
     if verb == PlanVerb.REPAIR and is_lost and is_target and is_only_incomplete:
         return "the repair cannot finish because its node is permanently down, and the run caused no other problem"

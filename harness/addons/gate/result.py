@@ -52,22 +52,31 @@ class FailureMode:
     real_server_run: RunSummary | None = None
     recording: Recording | None = None
     exemption_reason: str = ""
-    """The reason why this failure is not held against the procedure, or "" if it is.
+    """The reason why this failure is not held against the procedure, or "" if no such reason was found.
 
-    It is also "" for a run with two faults that only got stuck, although such a run does not fail the gate.
+    A run that only got stuck after two faults is always tolerated, so it has no reason here.
     """
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
     release: str = ""
-    """The Kube-OVN release, if the failure occurs only on that release and the release itself deletes databases."""
+    """The Kube-OVN release to which the failure is specific, or "".
+
+    It is set only for a release whose leader checker can delete a database, and only if all failed runs used it.
+    """
     file: str = ""
-    """The file that contains ``line``, if it is a file that the runbook calls."""
+    """The file that ``line`` refers to if it is another script that the runbook calls, or "" for the runbook itself."""
     simulated_recording: Recording | None = None
-    """The timeline of the shortest run, if already recorded. Only a plan's run can be recorded later."""
+    """The timeline of the shortest simulated run, or None if it has not been recorded.
+
+    For a plan, a report can record it later by repeating the run. For a script, it must be stored here.
+    """
     replay_mismatch: str = ""
     """The reason why the replay on real servers does not confirm this failure, or "" if it failed the same check."""
     lab_nodes: str = ""
-    """A note that maps the simulated node names to those of the user's plan, if the messages use the user's names."""
+    """A note for the replay command that says which simulated node stands for which node of the user's plan.
+
+    The messages show the user's node names, but a replay shows the simulated ones. The note is "" if they are the same.
+    """
 
     @property
     def is_confirmed(self) -> bool:
@@ -79,8 +88,8 @@ class FailureMode:
 class StageResult:
     """The statistics of one gate stage, which is a group of test cases such as all runs with one fault.
 
-    ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and ``ineffective_runs`` the runs whose fault had
-    no effect. ``is_complete`` is true if every case of the stage ran.
+    ``words`` describes the stage in reports. ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and
+    ``ineffective_runs`` the runs whose fault had no effect. ``is_complete`` is true if every case of the stage ran.
     """
 
     name: str
@@ -143,14 +152,15 @@ class GateResult:
     coverage: tuple[int, int] = (0, 0)
     """The numbers of tested and of possible (fault kind, step) combinations."""
     way: str = ""
-    """The execution method of a script or runbook, or "" for a plan."""
+    """The execution method of a script or runbook (built-in interpreter or sandbox), or "" for a plan."""
     is_idle: bool = False
-    """Whether the program changes nothing on a healthy cluster, so that there is no change to inject a fault at."""
+    """Whether the program changes nothing on a healthy cluster. Faults are injected at changes, so none was tested."""
 
     @property
     def coverage_level(self) -> str:
-        """How much of the step-by-fault matrix was tested, as one of
-        :data:`harness.rehearsal.receipt.COVERAGE_LEVELS`.
+        """The extent of the fault testing, as one of :data:`harness.rehearsal.receipt.COVERAGE_LEVELS`.
+
+        The levels distinguish whether all planned runs were done, at least each fault type at each step, or less.
         """
         return coverage_extent(*self.coverage, self.incomplete_reason)
 
@@ -222,9 +232,10 @@ class GateResult:
 
 
 def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
-    """Return whether a run counts against its procedure.
+    """Return whether a run counts as a failure of the procedure.
 
-    A run whose plan is refused also counts, unless a fault was injected or the cluster reproduces a known failure.
+    A run whose preflight checks refuse the plan also counts, because the cluster was healthy. A refusal is acceptable
+    only if a fault was injected, or if the cluster reproduces a known failure.
     """
     return summary.has_failed or (
         summary.verdict is Verdict.REFUSED and not summary.case.hits and not variant.known_failure
@@ -234,8 +245,9 @@ def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
 def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[FailureMode]:
     """Group the failed runs by kind of failure, and select the shortest run of each group.
 
-    Unsafe groups come first, then those that need the fewest faults, then the most frequent. An exemption
-    applies to a whole group, so pauses that belong to another operator are not grouped with the procedure's own.
+    Unsafe groups come first, then those that need the fewest faults, then the most frequent. Runs that fail because
+    another operator paused the rollout get their own group. They do not count against the procedure, and that is
+    decided for a whole group.
     """
     grouped: dict[tuple[Verdict, str, bool], list[tuple[str, ClusterVariant, RunSummary]]] = {}
     for stage, shape, summary in runs:
@@ -274,9 +286,7 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
 
 
 def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
-    """Describe the longest stall of the fault-free runs if it exceeds :data:`MAX_STALL_SECONDS`. Otherwise, return
-    "".
-    """
+    """Describe the longest write stall of the fault-free runs, or return "" if it is within the limit."""
     stalls = [
         (max(s.stalls), shape) for _, shape, s in runs if not (s.case.hits or s.recovers or is_failed_run(s, shape))
     ]
@@ -290,7 +300,7 @@ def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) 
 
 
 def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> GateMetrics:
-    """Compute the metrics of ``runs``."""
+    """Compute the pass rate of ``runs``, and the write stalls and fault tolerance of the fault-free runs among them."""
     fault_free = [(shape, summary) for stage, shape, summary in runs if stage == "calm"]
     effective = [(summary, shape) for _, shape, summary in runs if summary.verdict is not Verdict.VOID]
     passed = sum(not is_failed_run(*pair) for pair in effective)
