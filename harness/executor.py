@@ -181,7 +181,7 @@ class Executor(Protocol):
         """
 
     def reset_agents(self) -> Reply:
-        """Run ``sb-cluster-state-reset`` on every ovn-controller, which is needed after the log of sb has restarted."""
+        """Run ``sb-cluster-state-reset`` on every ovn-controller, so that it accepts a newly bootstrapped sb."""
 
     def remove_chassis(self, node: str) -> Reply:
         """Delete the chassis of ``node`` from sb. The reply contains its ID, or "" if there was no chassis.
@@ -198,9 +198,7 @@ class Executor(Protocol):
         """
 
     def sleep(self, seconds: float) -> None:
-        """Wait for ``seconds`` on the executor's clock, for example to simulate an operator's delay between
-        commands.
-        """
+        """Wait for ``seconds`` on the executor's clock."""
 
     def close(self) -> None:
         """Remove everything that this executor created. This method is idempotent."""
@@ -281,7 +279,7 @@ class LabExecutor(Executor, Protocol):
         """
 
     def check_files(self, database: Database) -> Reply | None:
-        """Run ``ovsdb-tool check-cluster`` on all files of ``database``. Return None if there are no files."""
+        """Run ``ovsdb-tool check-cluster`` on all files of ``database``. Return None if the backend cannot do this."""
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         """Return the test client's rows that the server on ``node`` serves now, or None if it does not respond."""

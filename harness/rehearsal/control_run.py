@@ -5,17 +5,17 @@ with a new server ID and leaves a stale member behind. Such a failure is attribu
 pass nor a failure of the procedure, and is reported separately. Attribution requires a run with exactly one fault, and
 one of these conditions:
 
-* The node had a role in ovn-central. In an idle cluster, the same fault on a node with that role violates every
-  property that the run violated.
+* The faulty node was a leader or another member. In an idle cluster, the same fault on a node with the same role
+  violates every invariant that the run violated.
 * The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
-* The fault wiped or reverted a disk, and does the same damage after the recovery has finished.
+* The fault wiped or reverted a disk during a recovery, and does the same damage after the recovery has finished.
 * The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
 * The only problem is that another operator paused the rollout, and no later step pauses or resumes it.
 * The only problem is that automation kicked a member while the procedure's kick was in progress.
 
-The idle cluster has the size from either before or after the procedure. The smaller size is used if it covers all
-members that were running at injection time. A procedure that stops more members than it removes is therefore not
-exempted by the behavior of a smaller cluster.
+The idle cluster has as many members as the tested cluster had either before or after the procedure. The smaller size is
+used, unless more members than that were running at injection time. The idle cluster is never smaller than both sizes.
+A procedure that stops too many members therefore cannot blame the fault for the resulting failure.
 """
 
 from __future__ import annotations
@@ -47,17 +47,17 @@ from harness.util.tagged_text import has_tag
 
 READ_ONLY_PLAN = Plan("control", PlanVerb.LOOK, None, None, (ListPods(),), order="nothing is changed")
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
-"""The variants of a control run: a random seed, and whether leadership is first moved off the first member."""
+"""The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
 """The change in member count for each operation."""
 INDEPENDENT_INTERFERENCE = (fault_catalogue.OperatorFault.KICKS, *INSTANT_INTERFERENCE)
 """Actions of automation and other operators that can occur whether or not a procedure is running."""
 
 SECONDARY_VIOLATIONS = {"S15": ("S17", "S18", "P14")}
-"""Secondary violations that a violation can cause.
+"""The invariants whose violation can follow from the violation of another invariant, by that invariant's ID.
 
-After a split into two clusters (S15), each lacks rows of the other. Which symptom a client observes is
-nondeterministic.
+After a split into two clusters (S15), each cluster lacks rows of the other. The symptom that a client then observes is
+a matter of chance, so a control run with S15 also explains those symptoms.
 """
 
 ControlRun = tuple[FaultContext, RunSummary]
@@ -73,11 +73,11 @@ class Controls:
         self._run = run
         self.run_count = 0
         self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
-        """The failed control runs and the cases not run yet, by cluster and fault."""
+        """For each (cluster spec, fault name), the control runs that failed and those that have not been run yet."""
         self._late_fault_runs: dict[Case, RunSummary] = {}
 
     def attribute_failure(self, summary: RunSummary) -> RunSummary:
-        """Return ``summary``, or a copy with the verdict LAID if the fault, not the procedure, caused the failure.
+        """Return ``summary``, or a copy with the verdict ``LAID`` if the fault, not the procedure, caused the failure.
 
         The explanation becomes the copy's first reason.
         """
@@ -90,7 +90,7 @@ class Controls:
         if not summary.has_failed or len(case.hits) != 1 or len(summary.moments) != 1:
             return ""
         if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
-            return ""  # The procedure destroyed the copy, not the fault.
+            return ""  # Destroying the last copy of a database always counts against the procedure.
         planned, context = case.hits[0], summary.moments[0]
         fault = fault_catalogue.get_fault(planned.trouble)
         if fault.hands is not None:
@@ -99,9 +99,10 @@ class Controls:
             if reason := explain_foreign_pause(summary):
                 return reason
             steps = _plan_steps(replace(case, hits=()))
-            if fault.hands is fault_catalogue.OperatorFault.HOLDS:  # Find the step before the rollout's final resume.
+            # Another operator's pause is outside the procedure's control from its last resume step onwards.
+            if fault.hands is fault_catalogue.OperatorFault.HOLDS:
                 step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
-            else:  # Find the last step that verifies the health of ovn-central.
+            else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
                 step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
             is_late = (
                 context.is_after_last_step or planned.step > max(step_numbers, default=len(steps))
@@ -124,7 +125,8 @@ class Controls:
                 return f"{planned.trouble} causes the same failure in the broken cluster without a recovery"
             return ""
         size = comparable_size(case, context)
-        # Such an old file cannot be used to join the current cluster, so it is equivalent to an empty disk.
+        # A stale-disk fault restores the files from before the procedure. On the new node, or after a recovery, those
+        # files do not belong to the current cluster. The fault is then equivalent to wiping the disk.
         is_useless = planned.node in (case.new_node, "newcomer") or loses_data_in_recovery
         equivalent = "wipe" if planned.trouble == "stale-disk" and is_useless else planned.trouble
         idle_spec = replace(case.spec, members=size, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
@@ -135,8 +137,9 @@ class Controls:
                 else f"{planned.trouble} (equivalent to {equivalent} here)"
             )
             return f"{description} causes the same failure in an idle {size}-member cluster"
-        # An initially unhealthy cluster tolerates fewer failures, so compare with it too. Skip recoveries, because a
-        # cluster without quorum would exempt every failure.
+        # A cluster that was unhealthy from the start tolerates fewer failures, so also try the fault on that cluster.
+        # Do not do this for a recovery. Its initial cluster has no quorum and always fails, which would exempt every
+        # failure.
         starts_degraded = bool(case.spec.begin) and case.wanted.verb != PlanVerb.RECOVER
         if starts_degraded and self._fails_without_procedure(summary, context, case.spec, planned.trouble):
             return f"{planned.trouble} causes the same failure in the initial cluster without a procedure"
@@ -147,9 +150,7 @@ class Controls:
     def _fails_without_procedure(
         self, summary: RunSummary, context: FaultContext, spec: ClusterSpec, fault: str
     ) -> bool:
-        """Return whether ``fault`` does the same damage as in the failed run to the cluster ``spec`` while it is
-        idle.
-        """
+        """Return whether ``fault`` causes the failure in ``summary`` on an idle cluster built from ``spec`` too."""
         controls = self._failed_control_runs(spec, fault)
         return any(
             has_same_role(summary, context, control_context) and is_same_failure(summary, control)
@@ -250,7 +251,8 @@ def comparable_size(case: Case, context: FaultContext) -> int:
 
     ``context`` is the state of the cluster when the run's fault was injected.
     """
-    if case.wanted.verb == PlanVerb.RECOVER:  # Use the surviving members, which may be a single copy.
+    # For a recovery, compare with a cluster of the members that were running, which may be only one.
+    if case.wanted.verb == PlanVerb.RECOVER:
         return max(1, context.running_members)
     before = case.spec.members
     sizes = sorted({before, before + MEMBER_COUNT_CHANGES.get(case.wanted.verb, 0)})
@@ -258,10 +260,11 @@ def comparable_size(case: Case, context: FaultContext) -> int:
 
 
 def has_same_role(summary: RunSummary, context: FaultContext, other: FaultContext) -> bool:
-    """Return whether the fault hit the same kind of node (leader, member or non-member) in a run and its control run.
+    """Return whether a run and its control run injected the fault on a node of the same role, such as leader.
 
-    If the run bootstrapped a second cluster, both runs must also agree on whether the node was first in NODE_IPS. Only
-    the first node can bootstrap a cluster.
+    ``context`` belongs to the run in ``summary``, and ``other`` to the control run. If the run bootstrapped a second
+    cluster, both must also agree on whether the node was first in NODE_IPS. Only the first node can bootstrap a
+    cluster.
     """
     has_second_cluster = "S15" in violated_invariants(summary)
     return context.role == other.role and (

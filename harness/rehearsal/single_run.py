@@ -68,7 +68,7 @@ SECOND_OPERATOR_TIMEOUT = 3600.0
 It allows for several attempts, each of which may wait.
 """
 FALLBACK_SEED = 1
-"""The seed for the random delays that take over if the original delays never let a leader be elected."""
+"""The seed for the random delays that are used if no leader is elected with the case's own delays."""
 POLL_BACKOFF = 0.05
 """The interval between polls of an unhealthy cluster, as a fraction of the time waited so far."""
 REPLICATION_DELAY = 10.0
@@ -84,11 +84,16 @@ class RunSummary:
 
     Attributes:
         reasons: Why the run failed or was refused.
+        ends: The outcome of each attempt to run the command, such as ``done`` or ``stopped``.
         stalls: The longest periods in which nb and sb acknowledged no writes.
         at_zero: The time during which the weaker database could not tolerate a failure.
         without: The time during which a database had no quorum.
+        lowest: The lowest number of server failures that either database could tolerate.
+        story: The event log, as (time, message) pairs. By default, it is kept only if the run failed.
         digest: A fingerprint of the run. The same case gives the same digest in every process.
         states, elections: Empty, except in runs of ``bench/hunt.py``.
+        broken: A message for each step that acted although its precondition failed, or was reported done too early.
+        sent: A hash of the sequence of changes that the procedure made.
         moments: The cluster state at the time each fault was injected.
         unused: The overrides of random choices that the run never reached.
     """
@@ -111,7 +116,7 @@ class RunSummary:
     moments: tuple[FaultContext, ...] = ()
     unused: tuple[str, ...] = ()
     recovers: bool = False
-    """Whether the rehearsed program recovers or rebuilds leaderless databases. Writes must then wait for it."""
+    """Whether the tested program recovers databases that have no leader, so writes cannot succeed until it has."""
 
     @property
     def has_failed(self) -> bool:
@@ -222,7 +227,7 @@ class RehearsalRun:
         except BadInput as error:
             if not self._outcomes:
                 raise
-            # On a retry, this means that the work is complete or that the command cannot be rerun.
+            # On a retry, an error from planning means that the work is complete or that the command cannot be rerun.
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
@@ -248,16 +253,19 @@ class RehearsalRun:
 
     def _retry(self) -> None:
         for attempt in range(MAX_RETRIES):
-            # No command can fix two leaders in one term. They keep sending conflicting entries to the same servers.
+            # Do not retry after two leaders were elected in one term (S1). They keep sending conflicting entries to the
+            # same servers, and no command can fix that.
             has_two_leaders = any(violation.invariant == "S1" for violation in self._oracle.observer.monitor.violations)
             if self._outcomes[-1] == "done" or has_two_leaders:
                 return
             self._lab.sleep(RETRY_DELAY)
             if attempt == 1:
-                self._heal()  # The plan may be waiting for a machine that is permanently down.
+                # Before the second retry, end the faults. The plan may be waiting for a machine that is down.
+                self._heal()
             action = "runs the same command again"
             if self._case.hits and is_python_procedure(self._request.procedure) and self._request.function is None:
-                # Stored steps cannot adapt to a partial change, and the code that generated them was not named.
+                # Only the saved steps of this Python procedure are available, not its code. They cannot adapt to a
+                # partially applied change, so resume with the built-in procedure.
                 self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)
                 action = "runs ovnswap resume --procedure guarded"
             self._timeline.log_event(self._lab.now(), f"the operator {action}")
@@ -283,7 +291,8 @@ class RehearsalRun:
 
     def _end_faults_and_settle(self) -> None:
         """End the faults, then wait until the cluster is healthy or the timeout expires."""
-        if not self._case.core:  # With partial healing, faults do not expire.
+        # Wait for temporary faults to expire. With partial healing, they last until _heal instead.
+        if not self._case.core:
             self._lab.sleep(
                 max((fault_catalogue.get_fault(fault.trouble).duration for fault in self._case.hits), default=0.0)
             )
@@ -351,14 +360,17 @@ class RehearsalRun:
     # -- Evaluation --
 
     def evaluate(self) -> tuple[Verdict, tuple[str, ...]]:
-        """Return the verdict and its reasons. A run is void if its fault was never injected."""
+        """Return the verdict and its reasons. The verdict is ``VOID`` if no fault was injected or had an effect."""
         effects = self._injector.effects or [False] * len(self._case.hits)
         return self._oracle.verdict(effects, self._history, self._plan)
 
     # -- Summary --
 
     def summary(self, began: float, *, tell: bool = False) -> RunSummary:
-        """Evaluate and summarize the run after :meth:`execute`. ``began`` is the process's CPU time at its start."""
+        """Evaluate and summarize the run after :meth:`execute`. ``began`` is the process's CPU time at its start.
+
+        ``tell`` keeps the event log even if the run passed.
+        """
         verdict, reasons = self.evaluate()
         assert self._history is not None, "the run must finish before it is summarized"
         nb, sb = (self._history.longest_stall(database) for database in (Database.NB, Database.SB))

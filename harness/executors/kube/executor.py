@@ -37,8 +37,10 @@ POLL_INTERVAL = 2.0
 """The poll interval while waiting for a condition, in seconds."""
 
 UNRESPONSIVE_TIMEOUT = 2.0
-"""The base timeout for a server that was unresponsive in the previous poll, in seconds. Twice the response time of the
-other servers is added. The timeout is short because the server's node may be dropping all packets.
+"""The base timeout for querying a server that did not respond to the previous status query, in seconds.
+
+Twice the response time of the other servers is added. The timeout is short because the server's node may be dropping
+all packets, which would delay every status check.
 """
 
 
@@ -84,7 +86,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._last_reports: dict[tuple[str, Database], Report] = {}
         self._list_cache: big_cluster.LargeClusterCache | None = None
         self._tracked_nodes: set[str] = set()
-        """The nodes that every poll of a large cluster reads individually."""
+        """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
         self.directories = NodeDirectories(api, found, self._about_to_change, may_create=may_create_pods)
         self._file_verifier = FileVerifier(self._check_file)
         code = api.read("version", "get_code")
@@ -106,8 +108,8 @@ class KubernetesExecutor(ClusterExecutor):
     def acquire(self, run_id: str, *, outwait_holder: bool = False) -> lease.LeaseHolder | None:
         """Acquire the cluster lock, which every change requires. Return the previous holder if its lock was stale.
 
-        Raises :class:`harness.errors.Locked` if another run holds the lock. See :meth:`lease.LeaseLock.acquire` for
-        ``outwait_holder``.
+        Raises :class:`harness.errors.Locked` if another run holds the lock. With ``outwait_holder``, first wait for one
+        lease duration, and take the lock over if its holder does not renew it.
         """
         lock = lease.LeaseLock(self.api, self.installation.namespace, run_id)
         stale_holder = lock.acquire(outwait_holder=outwait_holder)
@@ -172,7 +174,10 @@ class KubernetesExecutor(ClusterExecutor):
         return self._file_verifier.add_results(view)
 
     def verify_files(self, view: ClusterView) -> ClusterView:
-        """Check the file of each running member once. Return ``view`` with the results, which later views include."""
+        """Run ``ovsdb-tool check-cluster`` once per running member, and return ``view`` with any problems added.
+
+        Later calls of :meth:`view` include these problems too, without checking the files again.
+        """
         return self._file_verifier.verify(view)
 
     def file_damage(self, database: Database, node: str) -> str:
@@ -202,10 +207,10 @@ class KubernetesExecutor(ClusterExecutor):
         return objects
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
-        """Query all servers concurrently.
+        """Query ``cluster/status`` of all servers concurrently.
 
-        A server that was unresponsive in the previous poll gets a short timeout. During a rollout, a server that does
-        not respond in time is represented by its previous report.
+        A server that did not respond to the previous call gets a short timeout. During a rollout, all timeouts are
+        short. If a server then does not respond in time, its status from the previous call is returned.
         """
         started, unresponsive = self.now(), self._unresponsive
         full_timeout = ROLLOUT_STATUS_TIMEOUT if self._rolling else ovsdb_commands.STATUS_TIMEOUT
@@ -251,7 +256,7 @@ class KubernetesExecutor(ClusterExecutor):
         )
 
     def previous_log(self, pod: str, lines: int) -> Reply:
-        """See :func:`harness.executor.previous_log`."""
+        """Return the last ``lines`` lines that the pod's previous container logged, like ``kubectl logs -p``."""
         container = ContainerRef(self.installation.namespace, pod, self.installation.container)
         return pod_log.read_previous(self.api, container, lines)
 
@@ -264,7 +269,8 @@ class KubernetesExecutor(ClusterExecutor):
         if not self._get_node(node).ready:
             return NodeFiles(node, None)
         pods = list(self._list_pods(fields=f"spec.nodeName={node}"))
-        # Servers that have a leader report the state of their own files.
+        # Reading a file is expensive. If the node's servers have a leader, their status already describes their files,
+        # so read only the requested file and the files that an earlier recovery preserved.
         return self.directories.inspect(
             node, pods, lambda name: node not in self._nodes_with_leader or LAST_COPY in name or name == requested_file
         )
@@ -276,7 +282,7 @@ class KubernetesExecutor(ClusterExecutor):
     def _find_container(self, node: str) -> ContainerRef | None:
         """Return the running ovn-central container on ``node``, or None.
 
-        This queries the API server again, because pods from the last poll may have been deleted.
+        This queries the API server again, because a pod in the latest cluster view may have been deleted since.
         """
         self._get_node(node)
         pod = self._central_pods_by_node(self._list_pods(fields=f"spec.nodeName={node}")).get(node)
@@ -348,9 +354,10 @@ class KubernetesExecutor(ClusterExecutor):
         )
 
     def reset_agents(self) -> Reply:
-        """Reset the sb cluster state in each ovn-controller. Raises :class:`StepFailed` with the pods that failed.
+        """Make each ovn-controller forget the sb log index that it last saw, so that it accepts a rebuilt sb.
 
         Nodes that are not Ready are skipped, because a restarted ovn-controller does not remember the old log index.
+        Raises :class:`StepFailed`, which lists the pods in which the reset failed.
         """
         self._about_to_change()
         ready = {

@@ -15,7 +15,7 @@ from harness.executors.kube.pod_exec import ExecResult
 CHECK_FILE_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + 'ovsdb-tool check-cluster "$1/$2"\n'
 
 _NO_RECORDS = "all logs are empty"
-"""The error for a file that has only a snapshot, from which a server can start."""
+"""The error that ``check-cluster`` prints for a file with a snapshot but no log entries. Such a file is valid."""
 
 
 def check_file(name: str, run: Callable[[], ExecResult]) -> FileProblem | None:

@@ -225,8 +225,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     @property
     def timing(self) -> Timing:
-        # The random part of the election timeout is up to one real second, regardless of the timer (ovsdb/raft.c). The
-        # servers share this machine, so late timers here mean that their votes and responses are late too.
+        # The random part of the election timeout is up to one real second, regardless of the timer (ovsdb/raft.c).
+        # Machine load that delays this process's timers (max_lag) also delays the servers' votes and responses.
         election = self.spec.election_timer_ms / 1000 + 1.0 / self._clock.scale + 2 * self._clock.max_lag
         return Timing(election=election + 3.0, restart=20.0, poll=POLL_INTERVAL)
 
@@ -278,7 +278,10 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return list(self._file_reader.read_events(self.now()))
 
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> dict[str, frozenset[str]]:
-        """Return the rows in renamed files that belong to one of ``clusters``, keyed by node and file name."""
+        """Return the test client's rows in each database file that was renamed to ``*.aside-*``.
+
+        Only files whose cluster ID is in ``clusters`` are read. The keys have the form ``NODE: FILE``.
+        """
         rows = {}
         for host in self.machines.hosts.values():
             for path in host.databases.glob(f"{database.file}.aside-*"):
@@ -415,7 +418,10 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def at_next_election(
         self, databases: tuple[Database, ...], nodes: tuple[str, ...], act: Callable[[], None]
     ) -> bool:
-        """Call ``act`` when a new leader is elected. Return False if packet filters are unavailable."""
+        """Call ``act`` after the next election in one of ``databases``, before ``nodes`` learn of the new leader.
+
+        Return False if the packet filters that this requires are unavailable.
+        """
         if not self._network.supports_partitions:
             return False
         before = {db: self._leader(db) for db in databases}
@@ -477,7 +483,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             self._cleanup.close()  # ExitStack runs every callback, even if some of them fail.
 
     def leftovers(self) -> list[str]:
-        """Return descriptions of this run's remaining processes, including those in namespaces, and its directory."""
+        """Describe the processes and the directory that this lab has left behind, so that tests can detect leaks."""
         remaining = [f"process {pid}" for pid in run_directories.find_run_processes(self._directory)]
         remaining += [f"process {pid} in a network namespace" for pid in self._network.processes()]
         if self._directory.exists():

@@ -1,4 +1,4 @@
-"""The ``sim`` executor, which runs fake_raft and fake_kube in virtual time. Equal random choices give equal runs."""
+"""The ``sim`` executor, which runs fake_raft and fake_kube in virtual time. The same schedule gives the same run."""
 
 from __future__ import annotations
 
@@ -163,7 +163,10 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
                     yield frozenset(database_files.rows([disk]))
 
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> dict[str, frozenset[str]]:
-        """Return the rows in renamed files that belong to one of ``clusters``, keyed by node and file name."""
+        """Return the test client's rows in each database file that was renamed instead of deleted.
+
+        Only files whose cluster ID is in ``clusters`` are read. The keys have the form ``NODE: FILE``.
+        """
         return {
             f"{machine.name}: {name}": frozenset(database_files.rows([disk]))
             for machine in self.machines
