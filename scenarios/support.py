@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import pytest
 
+from harness import scenario
 from harness.cluster.spec import ClusterSpec
 from harness.runner import Pace, Runner
 from harness.scenario import (
@@ -63,6 +64,11 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+
+
+def __getattr__(name: str) -> object:
+    """Resolve the names that earlier releases exported from this module, such as ``in_order``."""
+    return getattr(scenario, name)
 
 
 def mainly(primary: T, values: Iterable[T]) -> list[object]:

@@ -23,6 +23,7 @@ from harness import compat
 from harness.cli import cli
 from harness.errors import ExitCode
 from harness.procedures.plan import load
+from scenarios import support
 from tests.support.cli import OLD_NODE, SIM, ovnswap
 from tests.support.paths import RELEASED_DIR, ROOT
 from tests.support.releases import RELEASES, read_scenarios
@@ -139,6 +140,14 @@ def test_released_scenario_passes(commit: str, path: str, tmp_path: Path) -> Non
     env = {name: value for name, value in os.environ.items() if name != "OVN_SAMPLE"} | {"PYTHONPATH": str(ROOT)}
     ran = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     assert ran.returncode == 0, ran.stdout[-5000:]
+
+
+def test_scenario_support_keeps_released_names() -> None:
+    """A scenario that was added to a clone imports today's ``scenarios/support.py``, not a copy from its release."""
+    released: dict[str, Any] = {}
+    exec(read_scenarios("10adf100")["scenarios/support.py"], released)
+    assert "in_order" in released["__all__"]
+    assert [name for name in released["__all__"] if not hasattr(support, name)] == []
 
 
 @pytest.mark.parametrize("commit", RELEASES)
