@@ -95,7 +95,7 @@ class ExamplePod:
         pytest.param(
             "replace",
             ["state/ovnswap/*/journal.jsonl", *(f"state/ovnswap/*/backups/*ovn{db}_db.db.*" for db in ("nb", "sb"))],
-            marks=pytest.mark.long_stall_description,
+            marks=pytest.mark.slow,
         ),
     ],
     ids=list(FILES),

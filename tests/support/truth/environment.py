@@ -67,6 +67,9 @@ class Lock:
     def save_runs(self, runs: tuple[Any, ...]) -> None:
         self._environment.runs = runs
 
+    def is_taken_over(self) -> bool:
+        return False
+
     def check(self) -> None:
         return
 
@@ -82,7 +85,7 @@ class Executor(kube_executor.KubernetesExecutor):
     def require(self, *_roles: str) -> None:
         return
 
-    def acquire(self, run_id: str) -> None:
+    def acquire(self, run_id: str, *, outwait_holder: bool = False) -> None:
         self.lock = Lock(self.environment, run_id)
 
     def ask(self, pods: Any) -> tuple[Report, ...]:

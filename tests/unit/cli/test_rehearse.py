@@ -89,9 +89,9 @@ def test_rehearse_fails_if_repeated_run_differs(monkeypatch: pytest.MonkeyPatch,
     monkeypatch.setattr(determinism, "should_repeat", lambda summary: True)
     ordered_map = worker_pool.ordered_map
 
-    def another(act: Any, items: Any, jobs: int, halt: Any, *, apart: bool = False, **_: int) -> Any:
+    def another(act: Any, items: Any, jobs: int, halt: Any, *, use_processes: bool = False, **_: int) -> Any:
         summaries = ordered_map(act, items, 1, halt)
-        return (replace(summary, digest="0") for summary in summaries) if apart else summaries
+        return (replace(summary, digest="0") for summary in summaries) if use_processes else summaries
 
     monkeypatch.setattr(worker_pool, "ordered_map", another)
     result = ovnswap(*REMOVE, "--faults", "crash", "--runs", "2", "--jobs", "1", "-v", "--report", str(tmp_path))

@@ -731,7 +731,9 @@ def test_cache_treats_ovs_pods_as_restarted_only_if_daemonset_status_confirms_it
 def test_cache_polls_ready_node_until_its_ovs_pod_is_replaced(monkeypatch, now, is_restarting):
     view = build_cluster(now).view
     pods = [{"spec": {}, "pod": pod} for pod in view.pods_of("ovs") if pod.node == "c"]
-    read = SimpleNamespace(pod=lambda item, *_: item["pod"], node=lambda item, _: item, container_with=lambda *_: "")
+    read = SimpleNamespace(
+        parse_pod=lambda item, *_: item["pod"], parse_node=lambda item, _: item, container_with_variable=lambda *_: ""
+    )
     monkeypatch.setattr(big_cluster, "kube_objects", read)
     objects = SimpleNamespace(list=lambda *_: pods, find=lambda *where: view.node(where[-1]))
     assert big_cluster.LargeClusterCache(objects, "ns", 0.0, object_snapshot(NEW))._is_restarting("c") == is_restarting

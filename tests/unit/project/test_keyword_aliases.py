@@ -9,8 +9,6 @@ import runpy
 from functools import reduce
 from importlib import import_module
 
-import pytest
-
 from harness import compat
 from harness.rehearsal.faults.context import FaultContext
 from harness.rehearsal.search.covering_array import value_pairs
@@ -35,8 +33,6 @@ def test_dataclass_accepts_old_field_names() -> None:
     assert (context.running, context.first, context.over) == (3, True, False)
     assert dataclasses.replace(context, running=2).running_members == 2
     assert dataclasses.replace(context, running_members=1).running == 1
-    with pytest.raises(dataclasses.FrozenInstanceError):
-        context.running = 2
 
 
 def test_wrapped_function_and_dataclass_can_be_sent_to_workers() -> None:

@@ -72,7 +72,7 @@ def test_roll_command_waits_for_replacement_of_unscheduled_pod():
 def test_schema_conversion_advice_reads_schema_from_ready_pod(ready, pod, monkeypatch):
     def read(path):
         columns = {"a": 1, "b": 1} if path.name == "old" else {}
-        return SimpleNamespace(digest="", identity="", schema="7.0.0", columns=columns)
+        return SimpleNamespace(digest="", installation_id="", schema_version="7.0.0", columns=columns)
 
     monkeypatch.setattr(recover, "read_backup", read)
     with pytest.raises(Refused, match=rf"\ba and 1 more\b.* kube-system {pod} -c"):

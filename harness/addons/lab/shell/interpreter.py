@@ -408,7 +408,7 @@ class Shell:
                     and text[0] != "!"
                 ):
                     if "ERR" in self.traps:
-                        with self._override_attributes(tested=True, last=self.last_exit_code):
+                        with self._override_attributes(tested=True, last_exit_code=self.last_exit_code):
                             await self.include(self.traps["ERR"], streams)
                     if "e" in self.options:
                         raise Ended(self.last_exit_code)
@@ -710,7 +710,7 @@ class Shell:
         assignments = [child for child in node.named_children if child.type == "variable_assignment"]
         if not assignments:
             return await self.call(argv, streams) if argv else 0
-        with self._variable_scope(), self._override_attributes(private=self.unexported_variables):
+        with self._variable_scope(), self._override_attributes(unexported_variables=self.unexported_variables):
             for child in assignments:
                 self._shadow_variable(name := grammar.node_source(_child_by_field(child, "name")))
                 await self._variable_assignment(child, streams)

@@ -29,7 +29,7 @@ def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check 
     return replace(_exec_failure_finding(view, failed), forbids_all=True)
 
 
-@condition(EXEC_FAILED, explains=("ALIVE", "PODS"))
+@condition(EXEC_FAILED, suppressed_ids=("ALIVE", "PODS"))
 def detect_exec_failure(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node where exec failed although the leader still receives messages from its servers.
 

@@ -17,7 +17,9 @@ from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.util.quoting import word
 
 
-@condition("unsupported-mode", explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"))
+@condition(
+    "unsupported-mode", suppressed_ids=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label")
+)
 def detect_unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report an ovn-central workload that is installed in a mode that no procedure supports."""
     central = view.workload(CENTRAL)
@@ -26,7 +28,7 @@ def detect_unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
         yield replace(Observation(seen, why, todo, evidence=(central.ref,), forbids_all=True), id="".join(other))
 
 
-@condition("standalone-database", explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
+@condition("standalone-database", suppressed_ids=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
 def detect_standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database for which every responding server says that it is not clustered."""
     if (central := view.workload(CENTRAL)) is not None and central.strategy == "Recreate":
@@ -150,7 +152,7 @@ def is_affected(release: tuple[int, int, int], fault: OvsBug, kube_ovn: str = ""
     return release < branch if branch is not None else release < fault.fixed[-1]
 
 
-@condition("ovs-release", forbids=False)
+@condition("ovs-release", blocks_plans=False)
 def detect_known_ovs_bugs(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about known bugs in the OVS release. This requires the patch version, such as 3.1.0 instead of 3.1."""
     match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(?:\D.*)?", view.versions.ovs)

@@ -110,7 +110,7 @@ def _may_run(view: ClusterView, server: ConfiguredServer) -> bool:
     return not pods_are_listed(view) or (server.pod is not None and server.pod.ready)
 
 
-@condition("majority-lost", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
+@condition("majority-lost", suppressed_ids=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
 def detect_permanent_quorum_loss(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report permanent quorum loss. One finding covers all affected databases, because they are recovered together."""
     lost = [
@@ -144,7 +144,7 @@ def detect_permanent_quorum_loss(view: ClusterView, files: Files) -> Iterator[Ch
         )
 
 
-@condition("majority-away", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
+@condition("majority-away", suppressed_ids=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
 def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database that has temporarily lost quorum."""
     for database in DATABASES:
@@ -169,7 +169,7 @@ def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Che
             )
 
 
-@condition("no-answer", explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True)
+@condition("no-answer", suppressed_ids=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), has_plan_check=True)
 def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, the databases for which no server responds."""
     unresponsive = [database for database in DATABASES if _has_no_response(view, database)]
@@ -218,7 +218,7 @@ def _has_no_response(view: ClusterView, database: Database) -> bool:
     return bool(reports) or not is_missing_from_input(view, database)
 
 
-@condition("leader-not-asked", explains=("LEADER", "ALIVE"))
+@condition("leader-not-asked", suppressed_ids=("LEADER", "ALIVE"))
 def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader was not queried, and is known only by name or not at all."""
     for database in DATABASES:
@@ -257,7 +257,7 @@ def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("leader-alone", explains=("LEADER", "ALIVE"))
+@condition("leader-alone", suppressed_ids=("LEADER", "ALIVE"))
 def detect_isolated_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader has lost contact with a majority of the members.
 
@@ -316,7 +316,7 @@ def detect_two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-@condition("LEADER", general=True)
+@condition("LEADER", has_plan_check=True)
 def detect_no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each database whose leader is missing or not ready for a change, unless another condition explains it."""
     for check in refusals_with_id(plan_checks.check_raft_health(view), "LEADER"):
@@ -380,7 +380,7 @@ def detect_missing_connection(view: ClusterView, files: Files) -> Iterator[Check
                 )
 
 
-@condition("no-northd", forbids=False)
+@condition("no-northd", blocks_plans=False)
 def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if no ovn-northd can reach both leaders, because no Ready pod lists both of them in its NODE_IPS.
 

@@ -12,7 +12,7 @@ from harness.procedures.steps import command_lines as lines
 from harness.util.phrases import count_noun
 
 
-@condition("nb-leader-not-listed", explains=("ALIVE", "PODS", "starts-anew"), general=True)
+@condition("nb-leader-not-listed", suppressed_ids=("ALIVE", "PODS", "starts-anew"), has_plan_check=True)
 def detect_unlisted_nb_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each ovn-central pod that cannot start because its NODE_IPS lacks the leader of nb.
 

@@ -19,7 +19,7 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
 
-@condition("address-changed", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
+@condition("address-changed", suppressed_ids=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
 def detect_changed_address(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose IP address seems to have changed.
 
@@ -39,7 +39,7 @@ def detect_changed_address(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
+@condition("node-object-gone", suppressed_ids=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
 def detect_deleted_node_object(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each unresponsive member whose Node object seems to be deleted, because no node has its address.
 
@@ -58,7 +58,7 @@ def detect_deleted_node_object(view: ClusterView, files: Files) -> Iterator[Chec
         )
 
 
-@condition("dead-and-drained", explains=("ALIVE", "PODS"))
+@condition("dead-and-drained", suppressed_ids=("ALIVE", "PODS"))
 def detect_dead_drained_node(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member whose node is down and whose replacement pod cannot be scheduled."""
     waiting = [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.node is None]
@@ -94,7 +94,7 @@ def detect_unschedulable_node(view: ClusterView, files: Files) -> Iterator[Check
             yield Observation(seen, why, closed[1], evidence=evidence, hosts=(node.address,))
 
 
-@condition("label", explains=("DRIFT",))
+@condition("label", suppressed_ids=("DRIFT",))
 def detect_label_mismatch(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each labeled node that is not a member, and each member that lacks the label."""
     if not view.knows(Fact.LABELLED):
@@ -122,7 +122,7 @@ def _format_labels(node: Node) -> tuple[str, ...]:
     return (f"labels of node {node.name}: {', '.join(f'{key}={value}' for key, value in node.labels.items()) or '-'}",)
 
 
-@condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
+@condition("not-in-node-ips", suppressed_ids=("label", "PODS", "DRIFT", "HALFWAY"))
 def detect_member_not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each non-member whose pod cannot start because NODE_IPS lacks its address.
 
@@ -156,7 +156,7 @@ def _responsive_member_nodes(view: ClusterView) -> Iterator[Node]:
             yield node
 
 
-@condition("node-silent", explains=("PODS",))
+@condition("node-silent", suppressed_ids=("PODS",))
 def detect_unresponsive_node(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _responsive_member_nodes(view):
         if not node.ready:
@@ -170,7 +170,7 @@ def detect_unresponsive_node(view: ClusterView, files: Files) -> Iterator[Check]
             )
 
 
-@condition("no-pod", explains=("PODS", "label", "DRIFT"))
+@condition("no-pod", suppressed_ids=("PODS", "label", "DRIFT"))
 def detect_missing_pod(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _responsive_member_nodes(view) if pods_are_listed(view) else ():
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.node == node.name]

@@ -44,7 +44,7 @@ _SECOND_CLUSTER_SYMPTOMS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIF
 """The general findings that a second cluster causes."""
 
 
-@condition("LAST-COPY", explains=("second-cluster", "kicked-server", *_SECOND_CLUSTER_SYMPTOMS))
+@condition("LAST-COPY", suppressed_ids=("second-cluster", "kicked-server", *_SECOND_CLUSTER_SYMPTOMS))
 def detect_last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node that may have rows which are missing from the leader's cluster."""
     copies = all_copies(view, files)
@@ -146,7 +146,7 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
     )
 
 
-@condition("second-cluster", explains=_SECOND_CLUSTER_SYMPTOMS)
+@condition("second-cluster", suppressed_ids=_SECOND_CLUSTER_SYMPTOMS)
 def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose servers belong to another cluster. Joining servers have a separate condition."""
     by_node: dict[str, list[tuple[Database, MemberStatus]]] = {}
@@ -223,7 +223,7 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database) -> C
     )
 
 
-@condition("kicked-server", explains=("HALFWAY", "PODS", "DRIFT", "label"))
+@condition("kicked-server", suppressed_ids=("HALFWAY", "PODS", "DRIFT", "label"))
 def detect_kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node whose servers were kicked or failed to join.
 
@@ -245,7 +245,7 @@ def detect_kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-@condition("one-database-only", explains=("DRIFT",))
+@condition("one-database-only", suppressed_ids=("DRIFT",))
 def detect_member_of_one_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each host that is a member of only one of nb and sb.
 
@@ -287,7 +287,7 @@ def _server_list_evidence(view: ClusterView, database: Database, description: st
     return [f"{database} status of {authority[0]}: Servers: {description}"] if authority is not None else []
 
 
-@condition("pending-addition", explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
+@condition("pending-addition", suppressed_ids=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
 def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that is joining a database."""
     members = health.all_member_hosts(view)
@@ -325,7 +325,7 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-@condition("starts-anew", explains=("ALIVE", "PODS"))
+@condition("starts-anew", suppressed_ids=("ALIVE", "PODS"))
 def detect_start_without_files(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that has just started empty and leads only itself, while another server leads the cluster."""
     for report in view.reports:
@@ -346,7 +346,7 @@ def detect_start_without_files(view: ClusterView, files: Files) -> Iterator[Chec
         )
 
 
-@condition("dropped-database", explains=("ALIVE", "PODS"))
+@condition("dropped-database", suppressed_ids=("ALIVE", "PODS"))
 def detect_dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member whose server says that it has no cluster, while the database has a leader."""
     for database in DATABASES:

@@ -103,7 +103,7 @@ def _find_damage(view: ClusterView, files: Files) -> OutageCause:
     return OutageCause(description, evidence=tuple(evidence))
 
 
-@condition("tls-missing", explains=_OUTAGE_FINDING_IDS, general=True)
+@condition("tls-missing", suppressed_ids=_OUTAGE_FINDING_IDS, has_plan_check=True)
 def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that the databases are down because the servers cannot load their certificates."""
     failures = _find_failures(view, FailureCause.TLS_MISSING)
@@ -121,7 +121,7 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition(
     "all-addresses-changed",
-    explains=(
+    suppressed_ids=(
         *_OUTAGE_FINDING_IDS,
         "majority-lost",
         "second-cluster",
@@ -129,7 +129,7 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
         "node-object-gone",
         "not-in-node-ips",
     ),
-    general=True,
+    has_plan_check=True,
 )
 def detect_all_addresses_changed(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that the nodes still have their data, but no node has the address of any Raft member."""

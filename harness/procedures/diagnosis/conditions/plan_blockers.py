@@ -49,7 +49,7 @@ PODS = Condition(
 )
 
 
-@condition("VERSION", forbids=False, general=True)
+@condition("VERSION", blocks_plans=False, has_plan_check=True)
 def detect_unsafe_release(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about a Kube-OVN release that deletes its database after a kick.
 
@@ -60,7 +60,7 @@ def detect_unsafe_release(view: ClusterView, files: Files) -> Iterator[Check]:
         yield replace(check, verdict=WARN)
 
 
-@condition("ROLLOUT", general=True)
+@condition("ROLLOUT", has_plan_check=True)
 def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report a rollout that is paused, or whose pods use more than one template."""
     workload = view.workload(CENTRAL)
@@ -82,7 +82,7 @@ def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check
     yield Observation(seen, "a plan could not control the order in which the pods restart", todo, (), evidence)
 
 
-@condition("GHOST", explains=("ALIVE",), general=True)
+@condition("GHOST", suppressed_ids=("ALIVE",), has_plan_check=True)
 def detect_stale_members(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report stale members (the GHOST preflight check), with their server IDs as evidence."""
     for check in _failed_without_advice(refusals_with_id(plan_checks.check_raft_health(view), "GHOST")):
@@ -92,7 +92,7 @@ def detect_stale_members(view: ClusterView, files: Files) -> Iterator[Check]:
         yield replace(check, evidence=(listed,))
 
 
-@condition("ALIVE", explains=("PODS",), general=True)
+@condition("ALIVE", suppressed_ids=("PODS",), has_plan_check=True)
 def detect_unresponsive_member(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report members that are not caught-up voters (the ALIVE preflight check), with evidence from other servers."""
     for check in _failed_without_advice(refusals_with_id(plan_checks.check_raft_health(view), "ALIVE")):

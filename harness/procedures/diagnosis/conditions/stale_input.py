@@ -49,7 +49,7 @@ def _quote_remark(remark: Remark) -> str:
     return f"{remark.place}: {remark.line}"
 
 
-@condition("not-understood", forbids=False)
+@condition("not-understood", blocks_plans=False)
 def detect_unrecognized_input(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, all unrecognized input lines that may indicate a problem."""
     unrecognized = [remark for remark in view.remarks if not remark.outdated]
@@ -63,7 +63,7 @@ def detect_unrecognized_input(view: ClusterView, files: Files) -> Iterator[Check
         )
 
 
-@condition("partly-told", general=True)
+@condition("partly-told", has_plan_check=True)
 def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, the database statuses or the pod list that the input lacks."""
     provided = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]

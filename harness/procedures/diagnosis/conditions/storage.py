@@ -97,7 +97,7 @@ DISK_ERROR = re.compile(r"no space left|disk full|quota exceeded|read-only file 
 """The operating system's error messages for a permanent write failure."""
 
 
-@condition("disk-full", explains=("ALIVE", "PODS"))
+@condition("disk-full", suppressed_ids=("ALIVE", "PODS"))
 def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that has stopped after a failed write or reports a disk error."""
     for database in DATABASES:
@@ -130,7 +130,7 @@ def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-@condition("damaged-file", explains=("ALIVE", "PODS"))
+@condition("damaged-file", suppressed_ids=("ALIVE", "PODS"))
 def detect_damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each crash-looping member on which one of the two database files is probably damaged.
 
@@ -167,7 +167,7 @@ def detect_damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
                 )
 
 
-@condition("storage-not-asked", forbids=False)
+@condition("storage-not-asked", blocks_plans=False)
 def detect_unqueried_storage(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, all servers whose storage status is unknown.
 
@@ -194,7 +194,7 @@ def detect_unqueried_storage(view: ClusterView, files: Files) -> Iterator[Check]
     )
 
 
-@condition(UNREAD_FILE, forbids=False)
+@condition(UNREAD_FILE, blocks_plans=False)
 def detect_unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about each node whose database files could not be read. Plans that would discard those files are refused."""
     for node in view.nodes:
@@ -202,7 +202,7 @@ def detect_unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
             yield replace(check, verdict="", todo="fix this error; until then, keep these files")
 
 
-@condition("FILES", forbids=False, general=True)
+@condition("FILES", blocks_plans=False, has_plan_check=True)
 def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about each node that is in neither Raft nor NODE_IPS but has database files or a saved Raft header."""
     members = health.all_member_hosts(view)

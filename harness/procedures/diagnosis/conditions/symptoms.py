@@ -79,7 +79,7 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("file-not-verified", forbids=False)
+@condition("file-not-verified", blocks_plans=False)
 def file_not_verified(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about each file of a running server whose check did not finish."""
     for symptom in _select(view, SymptomKind.UNVERIFIED_FILE):
@@ -101,7 +101,7 @@ _ADDRESS_FINDINGS = (
 """The findings that match members to nodes by address, and are therefore wrong if Raft uses a second network."""
 
 
-@condition(SECOND_NETWORK, explains=_ADDRESS_FINDINGS)
+@condition(SECOND_NETWORK, suppressed_ids=_ADDRESS_FINDINGS)
 def second_network(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that Raft uses other addresses than those of the pods. The message also names the healthy databases."""
     symptoms, central = _select(view, SymptomKind.SECOND_NETWORK), view.workload(CENTRAL)
@@ -120,7 +120,7 @@ def _are_members_alive(view: ClusterView, database: Database) -> bool:
     )
 
 
-@condition("leader-label", forbids=False)
+@condition("leader-label", blocks_plans=False)
 def wrong_leader_label(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report leader labels that disagree with Raft.
 
@@ -159,7 +159,7 @@ def wrong_leader_label(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("stale-client", forbids=False)
+@condition("stale-client", blocks_plans=False)
 def stale_client(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn about clients that reject the servers of a database as stale, in one finding per database and program."""
     groups: dict[tuple[str, bool], list[Symptom]] = {}
@@ -180,7 +180,7 @@ def stale_client(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("northd-failure", forbids=False)
+@condition("northd-failure", blocks_plans=False)
 def northd_failure(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn, in one finding, about all input lines that show a crashed or stopped ovn-northd."""
     if symptoms := _select(view, SymptomKind.NORTHD_FAILURE):

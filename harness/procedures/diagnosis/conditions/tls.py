@@ -34,7 +34,7 @@ def _protocol_mismatch(view: ClusterView) -> tuple[str, tuple[str, ...]]:
     return own if names else "", names
 
 
-@condition("tls-off", explains=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
+@condition("tls-off", suppressed_ids=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
 def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that TLS was disabled although the members use it. One finding covers both databases.
 
@@ -55,7 +55,7 @@ def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-@condition("tls-rotation", explains=("ALIVE",))
+@condition("tls-rotation", suppressed_ids=("ALIVE",))
 def detect_tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each member that has a Ready pod but no TLS connection to its leader."""
     for database in DATABASES:
@@ -84,7 +84,7 @@ def detect_tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-@condition("tls-switched", general=True)
+@condition("tls-switched", has_plan_check=True)
 def tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that TLS was enabled although the members use plain TCP. One finding covers both databases.
 
