@@ -125,6 +125,9 @@ class ExtendedShell(OperatorShell):
                 call.say("Client Version: v1.32.3\nServer Version: v{}.{}.0\n".format(*lab.versions.kubernetes))
             case ["logs" | "cp" | "describe", *_]:
                 pass
+            case ["exec", first, second, *_] if first.startswith("pod/") and second.startswith("pod/"):
+                # Two pods have a leader label. Most kubectl releases ignore the second name.
+                return await self._kubectl(replace(call, words=[word for word in call.words if word != second]))
             case ["rollout", "undo", workload]:
                 Controllers(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:

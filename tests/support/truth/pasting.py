@@ -27,6 +27,10 @@ class Pasted:
     namespace: str | None
 
 
+INTERRUPT_AFTER = 3
+"""The simulated seconds after which the operator interrupts a command that hangs."""
+
+
 class OutputCapturer:
     """Runs read-only commands on a cluster and captures their output."""
 
@@ -34,7 +38,9 @@ class OutputCapturer:
         self._lab = lab
 
     def capture(self, command: str, *shows: str) -> Output:
-        text = run_command(self._lab, command).out
+        # A query of a paused server never returns, so the operator interrupts it.
+        timeout = f"timeout {INTERRUPT_AFTER} " if command.startswith(("kubectl exec", "kubectl ko")) else ""
+        text = run_command(self._lab, timeout + command).out
         return Output(command, text, frozenset(shows) if text.strip() else frozenset())
 
     def query_server(self, database: Database, node: str) -> Output:
