@@ -66,7 +66,7 @@ def run(
         recorder.record_progress(progress)
         audit.record_progress(progress, recorder.view)
         if lab.lock is not None and progress.kind == "started":
-            lab.lock.set_current_step = f"{progress.number}/{progress.total} {progress.step.title}"
+            lab.lock.current_step = f"{progress.number}/{progress.total} {progress.step.title}"
         reporter(progress)
 
     error, history, end, seconds = None, None, None, 0.0

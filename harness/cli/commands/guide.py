@@ -134,7 +134,7 @@ class _Walkthrough:
 
         def note(number: int, step: Step) -> None:
             started.append((number, step))
-            lock.set_current_step = f"{number}/{len(plan.steps)} {step.title}"
+            lock.current_step = f"{number}/{len(plan.steps)} {step.title}"
             if not step.read_only and lock.runs[-1:] != (record,):
                 lock.save_record(record)
 

@@ -162,12 +162,12 @@ class LeaseLock:
         self._renew_lock = threading.Lock()
 
     @property
-    def set_current_step(self) -> str:
+    def current_step(self) -> str:
         """The run's current step. Setting it wakes the renewal thread, which writes it to the Lease immediately."""
         return self._step
 
-    @set_current_step.setter
-    def set_current_step(self, words: str) -> None:
+    @current_step.setter
+    def current_step(self, words: str) -> None:
         self._step = words
         self._wake.set()
 
@@ -245,7 +245,7 @@ class LeaseLock:
         facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": current_user()}
         annotations = {
             _ANNOTATION_PREFIX + key: value
-            for key, value in (facts | {"pids": _pid_namespace(), "step": self.set_current_step}).items()
+            for key, value in (facts | {"pids": _pid_namespace(), "step": self.current_step}).items()
         }
         if self.runs:
             own_key = self.run_id, run_record.RUNNING

@@ -179,16 +179,16 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
         operators.killed_at(title, "apply", *request.subject.split(), *flags)
         at = rng.randrange(2, 6)
 
-        def interfered(real: KubernetesExecutor, run_id: str, say: Callable[[str], None]) -> lease.LeaseLock:
+        def interfered(real: KubernetesExecutor, *arguments: Any, **options: Any) -> lease.LeaseLock:
             def begins(lock: lease.LeaseLock, text: str) -> None:
                 step.fset(lock, text)
                 if text.startswith(f"{at}/") and not undo:
                     undo.append(KINDS[seed](lab, real))
 
-            monkeypatch.setattr(lease.LeaseLock, "set_current_step", property(step.fget, begins))
-            return prepare(real, run_id, say)
+            monkeypatch.setattr(lease.LeaseLock, "current_step", property(step.fget, begins))
+            return prepare(real, *arguments, **options)
 
-        step = lease.LeaseLock.set_current_step
+        step = lease.LeaseLock.current_step
         monkeypatch.setattr(operate, "acquire_lock", interfered)
         ended = operators.type(*command.split(), *flags)
         assert undo, ended.output

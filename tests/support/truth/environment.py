@@ -51,7 +51,7 @@ class Stuck(Exception):
 class Lock:
     """An in-memory Lease that stores the run records. It is never contended."""
 
-    stop_requested_by = step = ""
+    stop_requested_by = current_step = ""
 
     def __init__(self, environment: CliEnvironment, run_id: str) -> None:
         self._environment = environment
