@@ -1,8 +1,12 @@
-"""Rules for where the leader of nb may be while an ovn-central pod starts.
+"""Rules for where the leader of nb may be while ovn-central pods have different NODE_IPS.
 
-If OVN_VERSION_COMPATIBILITY is not empty, Kube-OVN's start script writes it to nb with a leader-only ``ovn-nbctl``
-that connects to the addresses in the pod's own NODE_IPS. The container exits if none of them is the leader. During a
-membership change, pods have different lists, and some of those lists lack a member.
+During a membership change, some pods have a list that lacks a member. Two programs in a pod connect only to the
+addresses in that pod's list, and need the leader of nb:
+
+- If OVN_VERSION_COMPATIBILITY is not empty, Kube-OVN's start script writes it to nb with a leader-only ``ovn-nbctl``.
+  The container exits if that fails.
+- ovn-northd needs only the leader of sb to hold its lock. If it cannot find the leader of nb, it keeps the lock, and no
+  instance propagates changes from nb to sb.
 """
 
 from __future__ import annotations
@@ -63,21 +67,36 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
     return tuple(pod.address for pod in blocked_pods(view) if pod.address)
 
 
+def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:
+    """Return the NODE_IPS of each pod whose ovn-northd may hold the lock, because it lists the leader of sb."""
+    if (sb_leader := view.leader(Database.SB)) is None:
+        return []
+    host = host_of(sb_leader[1].address)
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in stopping)
+    return [addresses for addresses in map(node_ips_of, pods) if host in addresses]
+
+
 def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | None:
-    """Return the address of the leader of nb if it has to transfer leadership so that pods can start, or else None.
+    """Return the address of the leader of nb if it has to transfer leadership, or else None.
 
-    The leader must be in the NODE_IPS of every pod that is starting now. If no pod is starting, the leader must be in
-    the Deployment's NODE_IPS, which the next pod will get.
+    The leader must be in the NODE_IPS of every pod whose ovn-northd may hold the lock. If pods need the leader to
+    start, it must also be in the NODE_IPS of every starting pod. If no pod is starting, the Deployment's NODE_IPS takes
+    their place, because the next pod will get it.
 
-    Also return None if a transfer could not help, because no live member is in all of these lists. Members at the
-    addresses in ``stopping`` do not count as live.
+    If no live member is in all of these lists, starting pods take precedence. Return None if a transfer could not help
+    them either. Members at the addresses in ``stopping`` do not count as live.
     """
-    if not is_required_at_start(view) or (leader := leader_host(view)) is None:
+    if (leader := leader_host(view)) is None:
         return None
-    lists = [node_ips_of(pod) for pod in starting_pods(view)] or [view.node_ips]
-    if all(leader in addresses for addresses in lists):
-        return None
-    return leader if health.live_hosts(view, Database.NB).difference(stopping).intersection(*lists) else None
+    start_lists = []
+    if is_required_at_start(view):
+        start_lists = [node_ips_of(pod) for pod in starting_pods(view)] or [view.node_ips]
+    for lists in ([*start_lists, *_northd_address_lists(view, stopping)], start_lists):
+        if all(leader in addresses for addresses in lists):
+            return None
+        if health.live_hosts(view, Database.NB).difference(stopping).intersection(*lists):
+            return leader
+    return None
 
 
 def is_membership_settled(view: ClusterView, database: Database) -> bool:

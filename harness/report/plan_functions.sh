@@ -198,24 +198,31 @@ transfer_leadership() {
     >/dev/null 2>&1
 }
 
-# keep_nb_listed: with OVN_VERSION_COMPATIBILITY set, a pod only starts if the
-# leader of nb is in its NODE_IPS. Check the pods that are starting, or else the
-# Deployment. If the leader is missing, transfer leadership, print why and fail.
+# keep_nb_listed: keep the leader of nb in every pod's NODE_IPS, and in that of
+# the next pod. Otherwise ovn-northd may stall sb, and a pod cannot start if
+# OVN_VERSION_COMPATIBILITY is set. Starting pods take precedence. If the leader
+# is missing, transfer leadership, print why and fail.
 keep_nb_listed() (
   rows=$(pods) || query_failed "$rows"
   new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
   unlisted=$(echo "$rows" | awk -F'|' -v new="$new" '
     function has(list, ip) { return index("," list ",", "," ip ",") }
-    $7 == "" && $5 == "True" { ready[$2] = $3 }
-    $7 == "" && $5 != "True" && has($8, $3) && has(new, $3) { lists[++n] = $8 }
-    END {
-      if (n == 0) lists[++n] = new
+    function report(count,  node, i, missing, out, listed) {
       for (node in ready) {
         missing = 0
-        for (i = 1; i <= n; i++) if (has(lists[i], ready[node]) == 0) missing++
+        for (i = 1; i <= count; i++) missing += has(lists[i], ready[node]) == 0
         if (missing) out = out " " node " "; else listed++
       }
       if (listed) print out
+      return listed
+    }
+    $7 == "" && $5 == "True" { ready[$2] = $3; running[$2] = $8 }
+    $7 == "" && $5 != "True" && has($8, $3) && has(new, $3) { lists[++n] = $8 }
+    END {
+      if (n == 0) lists[++n] = new
+      all = n
+      for (node in running) lists[++all] = running[node]
+      if (report(all) == 0) report(n)
     }')
   [ -n "$unlisted" ] || exit 0
   leader=$(ask nb | read_raft leader)
@@ -224,7 +231,7 @@ keep_nb_listed() (
     *) exit 0 ;;
   esac
   transfer_leadership nb "$leader"
-  query_failed "nb leader $leader is not in NODE_IPS of a starting pod"
+  query_failed "nb leader $leader is not in NODE_IPS of every pod"
 )
 
 # leads NODE: request a transfer of each database that NODE leads, and print it.

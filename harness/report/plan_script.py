@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
 
-from harness.cluster import CENTRAL, ClusterView, Fact, nb_leader
+from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
@@ -78,9 +78,7 @@ def render_script(
     record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     commands = step_calls(plan.steps, view)
-    helpers = required_functions(
-        commands, can_split_leaders=bool(isolated_addresses(plan.steps)), nb_listed=nb_leader.is_required_at_start(view)
-    )
+    helpers = required_functions(commands, can_split_leaders=bool(isolated_addresses(plan.steps)))
     body = [helpers, *variable_assignments(plan.steps, view), *record]
     body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
     commands = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, commands, strict=True))
@@ -140,18 +138,14 @@ def _manual_call(step: Step, lines: Sequence[CommandLine], view: ClusterView) ->
     return f"typed {word(command)} {word(step.done_when(view))}"
 
 
-def required_functions(used: Iterable[str], *, can_split_leaders: bool = True, nb_listed: bool = True) -> str:
+def required_functions(used: Iterable[str], *, can_split_leaders: bool = True) -> str:
     """Return only the shell functions that the commands in ``used`` need, to keep the script easy to review.
 
     Args:
         can_split_leaders: Whether the old and the new node temporarily cannot reach each other. If so, include the code
             that prevents them from leading one database each.
-        nb_listed: Whether a pod can start only if its NODE_IPS lists the nb leader. If so, include the code that
-            ensures this.
     """
     definitions = _load_functions()
-    if not nb_listed:
-        definitions = {name: text.replace("  keep_nb_listed || exit 0\n", "") for name, text in definitions.items()}
     if not can_split_leaders:
         definitions = {**definitions, "trouble": definitions["trouble"].replace("  keep_together\n", "")}
     required, pending = set[str](), [*REQUIRED_FUNCTIONS, *_find_calls(" ".join(used))]

@@ -1,4 +1,4 @@
-"""An executor wrapper that transfers the leadership of nb whenever the current leader keeps pods from starting."""
+"""An executor wrapper that transfers the leadership of nb if a pod needs the leader but does not list it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 class StartGuard(ExecutorWrapper):
-    """Keeps the leader of nb at an address in the NODE_IPS of starting pods (see :mod:`harness.cluster.nb_leader`).
+    """Keeps the leader of nb where starting pods and ovn-northd find it (see :mod:`harness.cluster.nb_leader`).
 
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
@@ -56,7 +56,7 @@ class StartGuard(ExecutorWrapper):
         return self.inner.wait(poll, timeout, reason)
 
     def settle(self, view: ClusterView) -> ClusterView:
-        """Transfer the leadership of nb if starting pods would not have the leader in NODE_IPS. Return the new view.
+        """Transfer the leadership of nb if a pod that needs the leader lacks it in NODE_IPS. Return the new view.
 
         A timeout is not an error, because the guard tries again while the step waits.
         """

@@ -199,11 +199,11 @@ class _Walkthrough:
 def _nb_leader_lines(view: ClusterView) -> list[str]:
     """Return a warning and a command to transfer the leadership of nb, if its leader is missing from a NODE_IPS.
 
-    A pod whose NODE_IPS does not list the nb leader cannot start. Return an empty list if there is no such problem.
+    Such a pod may fail to start, or its ovn-northd may stall sb. Return an empty list if there is no such problem.
     """
     if (host := nb_leader.unlisted_leader(view)) is None:
         return []
-    problem = f"{clean(view.name_at(host))} is the nb leader, so a pod without {host} in NODE_IPS cannot start"
+    problem = f"{clean(view.name_at(host))} is the nb leader, but a pod that needs it lacks {host} in NODE_IPS"
     command = transfer_leadership(view, find_leader_pod_name(view, Database.NB), Database.NB)
     return [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
 

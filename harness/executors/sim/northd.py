@@ -20,8 +20,17 @@ RESEND_TIMEOUT = 5.0
 Leaders = tuple[tuple[SimulatedMachine, Process], tuple[SimulatedMachine, Process]]
 
 
+def _is_listed(machine: SimulatedMachine, container: SimulatedContainer) -> bool:
+    """Return whether the container's NODE_IPS has the machine's address. northd connects to no other address."""
+    return machine.address in container.pod.env.get("NODE_IPS", "").split(",")
+
+
 class Northd:
-    """All northd instances. The active one holds a lock in sb until it can no longer reach the leaders."""
+    """All northd instances. The active one holds a lock in sb, and the others wait for that lock.
+
+    An instance whose NODE_IPS lacks the nb leader can still hold the lock. It then copies nothing, and no other
+    instance can take over.
+    """
 
     def __init__(self, machines: SimulatedRuntime, clock: SecondsClock) -> None:
         self._machines = machines
@@ -46,22 +55,22 @@ class Northd:
         leaders = self._leaders()
         if leaders is None:
             return None
-        if self._holder is None or not self._is_usable(self._holder, leaders):
-            self._holder = next((c for c in self._machines.containers.values() if self._is_usable(c, leaders)), None)
+        if self._holder is None or not self._can_hold_lock(self._holder, leaders):
+            containers = self._machines.containers.values()
+            self._holder = next((c for c in containers if self._can_hold_lock(c, leaders)), None)
         return self._holder
 
     def mark_copied(self, rows: Sequence[str]) -> None:
         """Mark these nb rows as already copied before the simulation started."""
         self._done.update(rows)
 
-    def _is_usable(self, container: SimulatedContainer, leaders: Leaders) -> bool:
-        """Return whether the container's northd is running and can reach both leaders through its NODE_IPS."""
+    def _can_hold_lock(self, container: SimulatedContainer, leaders: Leaders) -> bool:
+        """Return whether the container's northd is running, lists the sb leader, and is not partitioned."""
         if container.has_exited or not container.northd:
             return False
-        node_ips = container.pod.env.get("NODE_IPS", "").split(",")
         (nb, _), (sb, _) = leaders
         machine, reachable = container.machine, self._machines.is_reachable
-        return nb.address in node_ips and sb.address in node_ips and reachable(machine, nb) and reachable(machine, sb)
+        return _is_listed(sb, container) and reachable(machine, nb) and reachable(machine, sb)
 
     def _leaders(self) -> Leaders | None:
         """Return the leaders of nb and sb, or None if either database has no leader."""
@@ -85,7 +94,8 @@ class Northd:
             self._idle = self._machines.world.network.changes
             return
         leaders = self._leaders()
-        if leaders is not None and self.active() is not None:
+        holder = self.active()
+        if leaders is not None and holder is not None and _is_listed(leaders[0][0], holder):
             (_, nb), (_, sb) = leaders
             for row in self._new_rows(nb):
                 self._send(row, sb)

@@ -76,8 +76,8 @@ def transfer_leadership_away(
     """Transfer leadership away from the server on ``node`` before it stops.
 
     OVSDB chooses the new leader, so repeat the transfer until two further conditions hold. The two hosts in
-    ``isolated_hosts`` must not lead one database each (see :func:`are_leaders_split`), and the next pod must have the
-    leader of nb in its NODE_IPS.
+    ``isolated_hosts`` must not lead one database each (see :func:`are_leaders_split`), and the pods that need the
+    leader of nb must list it (see :func:`harness.cluster.nb_leader.unlisted_leader`).
 
     A timeout is ignored, because stopping a server that is still the leader only delays writes by one election
     timeout.

@@ -1,4 +1,4 @@
-"""Tests for keeping the leader of nb in the NODE_IPS of starting pods."""
+"""Tests for keeping the leader of nb in the NODE_IPS of starting pods and of the active ovn-northd."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import AwaitInOrder, RollNextPod
+from harness.procedures.steps import AwaitInOrder, RollNextPod, SetMinReadySeconds
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -83,6 +83,28 @@ def test_runner_moves_nb_leader_if_node_ips_of_crashed_pod_omits_it() -> None:
         lab.sleep(5)
         Runner(lab, replace(plan, steps=(AwaitInOrder(),))).run()
         assert leader(lab, Database.NB) != SPARE
+
+
+def test_sb_stalls_until_runner_moves_nb_leader_that_active_northd_does_not_list() -> None:
+    with Lab("sim").closing(replace(SPEC, version_compatibility="")) as lab:
+        plan = guarded.add(lab.view(), SPARE)
+        last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+        Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
+
+        def is_led_by_spare() -> bool:
+            if (node := leader(lab, Database.NB)) != SPARE:
+                lab.move_leadership(Database.NB, node)
+            return node == SPARE
+
+        lab.wait(is_led_by_spare, 120, "the new node to lead nb")
+        lab.client().start()
+        lab.sleep(30)
+        assert lab.client().history().acknowledged(Database.NB)
+        assert not lab.client().history().acknowledged(Database.SB)
+
+        Runner(lab, replace(plan, steps=(SetMinReadySeconds(CENTRAL, 31),))).run()  # This restarts no pod.
+        lab.sleep(5)
+        assert lab.client().history().acknowledged(Database.SB)
 
 
 @pytest.mark.slow

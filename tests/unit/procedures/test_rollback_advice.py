@@ -22,7 +22,7 @@ from tests.support.step_lookup import hit
 
 SECOND, OLD_NODE = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 REMOVE = PlanRequest("guarded", "remove", OLD_NODE)
-DISK_LOSS_CASE = hit(Case(REMOVE, ClusterSpec(members=3), seed=1), f"confirm NODE_IPS:before:wipe@{SECOND}")
+DISK_LOSS_CASE = hit(Case(REMOVE, ClusterSpec(members=3), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}")
 TWO_OPERATORS_CASE = hit(Case(REMOVE, ClusterSpec(members=5), pace=15.0), "to be deleted last:before:other-operator")
 
 
