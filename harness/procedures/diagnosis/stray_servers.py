@@ -231,12 +231,14 @@ def suspect_databases(view: ClusterView, files: Files) -> tuple[Database, ...]:
     suspect = []
     for database in DATABASES:
         inside = set(health.member_hosts(view, database))
-        outside = [
-            node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name))
-        ]
-        if inside and len(outside) >= len(inside):
+        if inside and len(find_possible_holders(view, database, files)) >= len(inside):
             suspect.append(database)
     return tuple(suspect)
+
+
+def find_possible_holders(view: ClusterView, database: Database, files: Files) -> list[Node]:
+    """Return the nodes outside the responding cluster whose files are unknown, so that they may have the data."""
+    return [node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name))]
 
 
 def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:

@@ -179,10 +179,10 @@ def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             # Report nothing if every server is leaving or joining. A server that is stuck leaving must be restarted
             # first.
             if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
-                yield _possible_second_cluster_finding(view, database)
+                yield _possible_second_cluster_finding(view, database, files)
 
 
-def _possible_second_cluster_finding(view: ClusterView, database: Database) -> Check:
+def _possible_second_cluster_finding(view: ClusterView, database: Database, files: Files) -> Check:
     """Return a finding that the responding servers may form a newly bootstrapped cluster without the real data.
 
     The servers outside that cluster must keep their files until this is resolved.
@@ -192,9 +192,13 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database) -> C
     outside = [node.name for node in outsiders.missing_members(view, database)]
     tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
     authority = health.authoritative_status(view, database)
-    verb = "repair" if any(view.name_at(host) == outside[0] for host in view.node_ips) else "readdress"
-    todo = f"do not delete any database files: ovnswap apply {verb} {word(outside[0])} {COMPARES_FILES}"
-    placed = [name for name in (*inside, *outside) if view.central_pod(name) or not pods_are_listed(view)]
+    reachable = [node.name for node in outsiders.find_possible_holders(view, database, files) if node.ready]
+    down = [node.name for node in view.nodes if node.name in outside and not node.ready]
+    first = (reachable or outside)[0]
+    verb = "repair" if any(view.name_at(host) == first for host in view.node_ips) else "readdress"
+    todo = f"do not delete any database files: ovnswap apply {verb} {word(first)} {COMPARES_FILES}"
+    running = [name for name in (*inside, *outside) if name not in down]
+    placed = [name for name in running if view.central_pod(name) or not pods_are_listed(view)]
     commands = tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
     todo += ". To check manually, compare the cluster IDs of the files" * bool(commands)
     pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
@@ -202,7 +206,8 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database) -> C
         todo = "do not delete any database files, and add the output of these commands to the input"
         commands = tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
     # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
-    if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:
+    # Keeping the responding cluster discards every other copy, so offer that only if no reachable node may have one.
+    if down and not reachable:
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
         todo = (
             f"do not delete any database files, and start {join_names(down)}; if that is not possible: "
