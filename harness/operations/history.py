@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, Pod, run_record
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
@@ -121,6 +121,11 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return None
     except OvnswapError:
         can_resume = False
+    # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
+    # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
+    # files without a helper pod, which ``resume`` creates.
+    central = view.workload(CENTRAL)
+    can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
     rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if can_roll_back(record.verb, record.node) else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)

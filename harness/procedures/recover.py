@@ -8,7 +8,7 @@ stuck in ``joining``.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
@@ -36,14 +36,14 @@ from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WAR
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.view import NodeFiles
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import recover_damaged, steps
+from harness.procedures import recover_damaged, recover_split, steps
 from harness.procedures.advice_tags import (
     Advice,
     NeedsAccess,
 )
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
-from harness.procedures.diagnosis.servers import format_duration
+from harness.procedures.diagnosis.servers import format_duration, pods_are_listed
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.membership import build_client_updates, find_restartable_pods
@@ -179,15 +179,26 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     if selected_database and any(loss.is_lost and loss.database is not selected_database for loss in lost):
         raise BadInput(
             f"{file} contains only {selected_database}, but the other database must be recovered too",
-            todo="ovnswap status",
+            todo=f"recover both databases: ovnswap plan {_format_request(gone)}",
         )
     unread = [loss.database for loss in lost if copy and loss.find_copy_on(copy) is None]
     if unread and chosen_node and chosen_node.ready and _is_uninspected(files, copy):
         raise explain_uninspected_files(view, unread, [copy], arguments)
-    chosen = _choose_source_node(view, lost, copy, gone)
+    chosen, sb_source = _choose_separate_sources(view, lost, copy, files) or (
+        _choose_source_node(view, lost, copy, gone),
+        None,
+    )
     unreachable = _find_unreachable_hosts(view, [loss for loss in lost if loss.is_lost], gone, files)
     plan = _plan_rebuild(
-        view, lost, chosen, tuple(gone), unreachable, arguments, copies, [db for db in further if db in with_leader]
+        view,
+        lost,
+        chosen,
+        tuple(gone),
+        unreachable,
+        arguments,
+        copies,
+        [db for db in further if db in with_leader],
+        sb_source=sb_source,
     )
     plan = replace(
         plan,
@@ -255,15 +266,22 @@ def _plan_empty_sb(
     )
 
 
-def _finish_empty_sb(view: ClusterView, copies: Iterable[DatabaseCopy]) -> Plan | None:
-    """Return the remaining steps if a recovery was interrupted while the first node ran alone with its new sb."""
+def _finish_empty_sb(view: ClusterView, copies: tuple[DatabaseCopy, ...]) -> Plan | None:
+    """Return the remaining steps if a recovery was interrupted while one node ran alone and sb had one member."""
     in_use = [copy for copy in copies if copy.database is Database.SB and copy.members and not copy.is_kept]
     if [len(copy.members) for copy in in_use] != [1] or lookup.require_central(view).replicas != 1:
         return None
     members = recover_damaged.list_members(view, lookup.find_node(view, in_use[0].node))
-    return (
-        _plan_sb_joins(view, members, [], "start the other nodes, which nb needs for quorum") if members[1:] else None
-    )
+    if not members[1:]:
+        return None
+    if members[0] in view.labelled():
+        return _plan_sb_joins(view, members, [], "start the other nodes, which nb needs for quorum")
+    nb = [copy for copy in copies if copy.database is Database.NB and copy.members and not copy.is_kept]
+    if [(len(copy.members), copy.node) for copy in nb] != [(1, members[1].name)]:
+        return None
+    # nb and sb were rebuilt on different nodes, and only the node with nb has started.
+    start = recover_split.build_sb_start_steps(view, members)
+    return _plan_sb_joins(view, members, start, f"start sb on {members[0].name}, then start the other nodes")
 
 
 def _plan_sb_joins(view: ClusterView, members: list[Node], bootstrap: list[Step], order: str) -> Plan:
@@ -592,6 +610,31 @@ def _format_request(lost_nodes: tuple[str, ...], copy: str = "") -> str:
     return "".join(["recover", *(f" --gone {word(name)}" for name in lost_nodes), f" --copy {word(copy)}" * bool(copy)])
 
 
+def _choose_separate_sources(
+    view: ClusterView, losses: list[DatabaseLoss], copy: str, files: Files
+) -> tuple[Node, Node] | None:
+    """Return the source nodes of nb and sb if both must be rebuilt and the preferred node has only one of them.
+
+    The preferred node is the one that ``copy`` names, or else a node with the most recent copy of nb. Return None if
+    one node is enough, or if the most recent copy cannot be determined.
+    """
+    if len(losses) < len(DATABASES) or not all(loss.is_lost or len(loss.best.members) == 1 for loss in losses):
+        return None
+    nb, sb = ([c.node for c in loss.copies if all(map(c.covers, loss.copies))] for loss in losses)
+    holds_nb, holds_sb = ({candidate.node for candidate in loss.copies} for loss in losses)
+    if copy in holds_nb:
+        nb = [copy]
+    elif copy in holds_sb:
+        sb = [copy]
+    elif copy:
+        return None
+    if not (nb and sb) or (copy not in holds_sb - holds_nb and holds_sb.intersection(nb)):
+        return None
+    if _is_uninspected(files, nb[0]) or _is_uninspected(files, sb[0]):
+        return None  # The node may have the other database too.
+    return lookup.find_node(view, nb[0]), lookup.find_node(view, sb[0])
+
+
 def _choose_source_node(view: ClusterView, losses: list[DatabaseLoss], copy: str, lost_nodes: tuple[str, ...]) -> Node:
     """Return the node to rebuild all lost databases from. Raise :class:`BadInput` if no single node qualifies."""
     if copy:
@@ -717,7 +760,10 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
         )
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and view.knows(Fact.NODE_IPS))
     placed = {pod.address for pod in pods if pod.address in split_list(pod.env.get("NODE_IPS", ""))}
-    is_member_excluded = not view.unknown and any(_is_host_ready(view, host) and host not in placed for host in hosts)
+    is_placement_known = not view.unknown or (
+        pods_are_listed(view) and all(map(view.knows, (Fact.NODE_IPS, Fact.NODES, Fact.LABELLED)))
+    )
+    is_member_excluded = is_placement_known and any(_is_host_ready(view, host) and host not in placed for host in hosts)
     if not (_is_stopped(view) or kicked or (is_member_excluded and len(losses) == len(DATABASES))):
         why = "no recovery is needed: they will elect a leader once they are running and can reach each other"
         checks = [
@@ -763,6 +809,7 @@ def _plan_rebuild(
     split: Iterable[Database] = (),
     *,
     empty_sb: bool = False,
+    sb_source: Node | None = None,
 ) -> Plan:
     """Build the plan that rebuilds the databases in ``losses`` from the copies on ``source_node``.
 
@@ -771,8 +818,10 @@ def _plan_rebuild(
         split: Databases that are not lost but have a second cluster to discard. That cluster would otherwise restart
             with ovn-central and accept more writes.
         empty_sb: Whether to set all sb files aside too, so that ``source_node`` creates an empty sb when it starts.
+        sb_source: The node to rebuild sb from, if ``source_node`` provides only nb.
     """
     databases = tuple(loss.database for loss in losses)
+    sources = {Database.NB: source_node, Database.SB: sb_source or source_node}
     names = tuple(database.value for database in databases)
     dead = {host for loss in losses for _, host in loss.best.members if not _is_host_ready(view, host)}
     listed = [*lookup.read_node_ips(view), *(node.address for node in view.labelled())]
@@ -781,12 +830,15 @@ def _plan_rebuild(
     rebuilds_both = len(databases) + empty_sb == len(DATABASES) and all(
         loss.is_lost or len(loss.best.members) == 1 for loss in losses
     )
-    after = (source_node.address, *(node.address for node in others))
+    members = (
+        [source_node, *others] if sb_source is None else recover_split.order_members(source_node, sb_source, others)
+    )
+    after = tuple(node.address for node in members)
     plan_steps: list[Step] = [
-        steps.Backup(db, source_node.name) for db in databases if source_node.name in dict(view.statuses(db))
+        steps.Backup(db, sources[db].name) for db in databases if sources[db].name in dict(view.statuses(db))
     ]
     bootstrapped = [(database, *pair) for database in databases for pair in view.leaders(database)]
-    plan_steps += [steps.Backup(database, leader) for database, leader, _ in bootstrapped if leader != source_node.name]
+    plan_steps += [steps.Backup(db, leader) for db, leader, _ in bootstrapped if leader != sources[db].name]
     foreign = [(db, name) for db in split for name, status in view.leaders(db) if health.is_foreign(view, db, status)]
     rivals = [(db, node) for db, name in foreign for node in others if node.name == name]
     plan_steps += [steps.Backup(database, node.name) for database, node in rivals]
@@ -800,37 +852,27 @@ def _plan_rebuild(
     ]
     plan_steps += [steps.Unlabel(node.name, view.label[0]) for node in to_unlabel]
     plan_steps += build_node_ips_steps(view, after)
-    for loss in losses:
-        chosen_copy = loss.find_copy_on(source_node.name)
-        # A copy that is in use and has this node as its only member can start as it is, without a new bootstrap.
-        if (
-            chosen_copy
-            and loss.is_lost
-            and (chosen_copy.is_kept or [host for _, host in chosen_copy.members] != [source_node.address])
-        ):
-            source = chosen_copy.name if chosen_copy.is_kept else ""
-            plan_steps.append(
-                steps.FoundCluster(loss.database, source_node.name, source_node.address, view.directory, source)
-            )
+    plan_steps += _bootstrap_from_copies(view, losses, sources)
     for loss in losses:
         unmoved = (copy for copy in loss.copies if dict(copy.members).get(copy.server_id) not in dead)
         stay = {copy.node for copy in unmoved} if not loss.is_lost else set()
         # Also set aside the discarded cluster's files on nodes that are not listed or labeled. Such a file would later
         # be mistaken for the last copy of the data.
         discarded = [status.cluster_id for database, _, status in bootstrapped if database is loss.database]
-        strays = {copy.node for copy in copies if copy.cluster_id in discarded and not copy.is_kept} - {
-            source_node.name
-        }
-        outside = [node for node in view.nodes if node.name in strays and node not in others]
-        to_set_aside = [node for node in (*others, *outside) if node.name not in stay]
+        strays = {copy.node for copy in copies if copy.cluster_id in discarded and not copy.is_kept}
+        outside = [node for node in view.nodes if node.name in strays and node not in members]
+        to_set_aside = [node for node in (*members, *outside) if node.name not in {*stay, sources[loss.database].name}]
         plan_steps += [
-            steps.SetOldAside(loss.database, node.name, node.address, view.directory) for node in to_set_aside
+            steps.SetOldAside(loss.database, node.name, node.address, view.directory, bootstraps=node is sb_source)
+            for node in to_set_aside
         ]
     plan_steps += [
         steps.SetOldAside(database, node.name, node.address, view.directory, True) for database, node in rivals
     ]
     plan_steps += recover_damaged.set_sb_aside(view, (source_node, *others)) if empty_sb else []
-    if rebuilds_both:
+    if sb_source is not None:
+        plan_steps += recover_split.build_start_steps(view, members)
+    elif rebuilds_both:
         for number, node in enumerate((source_node, *others), start=1):
             plan_steps += _start_member(view, node, number)
     else:
@@ -855,10 +897,13 @@ def _plan_rebuild(
     ]
     joins = "; then add the other nodes" + " one at a time" * (len(others) > 1) if others else ""
     order = f"start {' and '.join(names)} as a single-member cluster from the copy on {source_node.name}{joins}"
-    checks = (*_run_checks(view, losses, unreachable, after, arguments), *_warn_about_newer_copies(losses, source_node))
+    checks = (*_run_checks(view, losses, unreachable, after, arguments), *_warn_about_newer_copies(losses, sources))
     notes = _build_notes(
-        view, losses, source_node, [*((db, name) for db, name, _ in bootstrapped), *((db, n.name) for db, n in rivals)]
+        view, losses, sources, [*((db, name) for db, name, _ in bootstrapped), *((db, n.name) for db, n in rivals)]
     )
+    if sb_source is not None:
+        order = f"start nb from the copy on {source_node.name}, then sb from the copy on {sb_source.name}"
+        notes += (recover_split.describe_start_order(source_node, sb_source),)
     return Plan(
         ProcedureName.GUARDED,
         PlanVerb.RECOVER,
@@ -869,6 +914,19 @@ def _plan_rebuild(
         notes,
         checks,
     )
+
+
+def _bootstrap_from_copies(
+    view: ClusterView, losses: list[DatabaseLoss], sources: Mapping[Database, Node]
+) -> Iterator[Step]:
+    """Yield the steps that bootstrap each lost database from the copy on its node in ``sources``."""
+    for loss in losses:
+        node = sources[loss.database]
+        copy = loss.find_copy_on(node.name)
+        # A copy that is in use and has this node as its only member can start as it is, without a new bootstrap.
+        if copy and loss.is_lost and (copy.is_kept or [host for _, host in copy.members] != [node.address]):
+            source = copy.name if copy.is_kept else ""
+            yield steps.FoundCluster(loss.database, node.name, node.address, view.directory, source)
 
 
 def _restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iterator[Step]:
@@ -937,9 +995,10 @@ def _is_rejoining(view: ClusterView, losses: list[DatabaseLoss], host: str) -> b
     )
 
 
-def _warn_about_newer_copies(losses: list[DatabaseLoss], source_node: Node) -> Iterator[Check]:
-    """Yield a warning for each database whose copy on ``source_node`` is behind the best copy."""
+def _warn_about_newer_copies(losses: list[DatabaseLoss], sources: Mapping[Database, Node]) -> Iterator[Check]:
+    """Yield a warning for each database whose copy on its node in ``sources`` is behind the best copy."""
     for loss in losses:
+        source_node = sources[loss.database]
         chosen_copy = loss.find_copy_on(source_node.name)
         if chosen_copy is not None and loss.best.covers(chosen_copy) and not chosen_copy.covers(loss.best):
             seen = f"{loss.database}: the copy on {loss.best.node} is more recent than the copy on {source_node.name}"
@@ -948,11 +1007,12 @@ def _warn_about_newer_copies(losses: list[DatabaseLoss], source_node: Node) -> I
 
 
 def _build_notes(
-    view: ClusterView, losses: list[DatabaseLoss], source_node: Node, leaders: list[tuple[Database, str]]
+    view: ClusterView, losses: list[DatabaseLoss], sources: Mapping[Database, Node], leaders: list[tuple[Database, str]]
 ) -> tuple[str, ...]:
     """Return notes about the data that may be lost. ``leaders`` lists the leaders of the clusters being stopped."""
     notes = []
     for loss in losses:
+        source_node = sources[loss.database]
         chosen_copy = loss.find_copy_on(source_node.name) or loss.best
         status = next((s for node, s in view.statuses(loss.database) if node == source_node.name), None)
         lost_ids = {sid for sid, _ in loss.missing}
@@ -974,7 +1034,7 @@ def _build_notes(
         f"{database}: writes to the cluster that {leader} bootstrapped will exist only in that cluster's backup "
         "(apply reports the row count)"
         for database, leader in leaders
-        if leader != source_node.name
+        if leader != sources[database].name
     ]
     if unreachable := sorted(
         {view.name_at(host) for loss in losses for _, host in loss.missing if not _is_host_ready(view, host)}
@@ -984,8 +1044,9 @@ def _build_notes(
             "still running would serve clients alongside the "
             "new cluster"
         )
-    kept = " and ".join(f"{loss.database.file}.last-copy-ID-TIME" for loss in losses)
-    notes.append(f"the original data stays on {source_node.name} as {kept}")
+    for name in dict.fromkeys(sources[loss.database].name for loss in losses):
+        files = (loss.database.file for loss in losses if sources[loss.database].name == name)
+        notes.append(f"the original data stays on {name} as {' and '.join(f'{f}.last-copy-ID-TIME' for f in files)}")
     return tuple(notes)
 
 

@@ -157,7 +157,7 @@ class RemedyFinder:
         pods = {node.name: self._view.central_pod(node.name) for node in self._find_nodes(check)}
         read = {log.node for log in self._view.logs if self._view.from_input}
         failing = (name for name, pod in pods.items() if (pod is None or not pod.ready) and name not in read)
-        log_commands = tuple(advice_commands.log(self._view, name) for name in failing)
+        log_commands = tuple(dict.fromkeys(advice_commands.inspect_pod(self._view, name) for name in failing))
         then = "; without cluster access" if remedy.todo else "; if the problem persists"
         todo = (remedy.todo or WAIT_ADVICE) + f"{then}, find out why the pods are not running" * bool(log_commands)
         return replace(check, todo=todo if remedy.todo else tag(todo, Advice.WAIT), commands=log_commands)

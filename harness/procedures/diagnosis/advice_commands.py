@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
 from harness.cluster.addresses import is_ip
+from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.steps import command_lines as lines
 from harness.util.quoting import Expression, clean, restrict_to_node, word
 
@@ -85,6 +86,13 @@ def log(view: ClusterView, node: str) -> str:
     pod = view.central_pod(node)
     previous = " --previous" if pod is not None and pod.restarts and not pod.ready else ""
     return f"kubectl logs {kubectl_with_namespace(view)} {pod_on(view, node)} -c {CENTRAL} --tail=50{previous}"
+
+
+def inspect_pod(view: ClusterView, node: str) -> str:
+    """Return a command that shows why ovn-central does not run on ``node``. A node without a pod has no log."""
+    if view.central_pod(node) is None and pods_are_listed(view):
+        return f"kubectl get pod {kubectl_with_namespace(view)} -l app={CENTRAL} -o wide"
+    return log(view, node)
 
 
 def server_log_command(view: ClusterView, database: Database, node: str) -> str:

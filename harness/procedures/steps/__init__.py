@@ -45,6 +45,7 @@ from harness.procedures.steps.nodes import AwaitPodOn, ClearFiles, ConfirmAddres
 from harness.procedures.steps.raft import AwaitInOrder, AwaitNotReady, Backup, Remove
 from harness.procedures.steps.recover import (
     AwaitBootstrap,
+    AwaitLeader,
     CompareBackup,
     FoundCluster,
     ResetAgents,
@@ -71,6 +72,7 @@ __all__ = [
     "AwaitBootstrap",
     "AwaitClients",
     "AwaitInOrder",
+    "AwaitLeader",
     "AwaitNotReady",
     "AwaitPodOn",
     "AwaitReturn",

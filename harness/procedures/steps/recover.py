@@ -189,8 +189,9 @@ class FoundCluster(Step):
 class SetOldAside(SetAside):
     """Rename the files of a member of the lost cluster, while no ovn-central pod runs on its node.
 
-    With its old file, the server would keep trying to reach members that no longer exist. ``bootstraps`` means that
-    the node is meant to create an empty database at its next start, so it does not need to find a leader.
+    With its old file, the server would keep trying to reach members that no longer exist. ``bootstraps`` skips the
+    check that the node will find a leader. Either the node is meant to create an empty database at its next start, or
+    the plan starts it only after an :class:`AwaitLeader` step.
     """
 
     bootstraps: bool = optional_field(default=False)
@@ -235,6 +236,32 @@ class AwaitBootstrap(Goal):
     def pending(self, view: ClusterView) -> str | None:
         has_restarted = (pod := view.central_pod(self.node)) is not None and pod.restarts > 0
         return None if has_restarted or view.leader(self.database) is not None else f"{self.database} has no leader yet"
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast, forecast.with_standing(self.database, Standing((self.address,), frozenset())))
+
+
+@dataclass(frozen=True)
+class AwaitLeader(Goal):
+    """Wait until the server on ``node`` is the leader of ``database``. Its pod does not have to be Ready."""
+
+    database: Database
+    node: str
+    address: str
+    deadline: ClassVar[float] = 600.0
+    read_only: ClassVar[bool] = True
+    heading = "wait for {0.node} to become the leader of {0.database}"
+    done = "the {0.database} server on {0.node} reports Role: leader"
+    phase = PlanPhase.RECOVER
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        # Only one pod exists at this point, so the Deployment identifies it.
+        status = lines.query_status(view, f"deployment/{CENTRAL}", self.database)
+        return (f"{status}  # {CONDITION_PREFIX}the output shows Role: leader",)
+
+    def pending(self, view: ClusterView) -> str | None:
+        is_leader = self.node in dict(view.leaders(self.database))
+        return None if is_leader else f"{self.node} is not the leader of {self.database} yet"
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, forecast.with_standing(self.database, Standing((self.address,), frozenset())))

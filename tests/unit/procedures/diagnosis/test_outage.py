@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.addons.pasted.reader import Text, read_cluster
-from harness.cluster import Database
+from harness.cluster import Database, Fact
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
 from harness.procedures import request, steps
@@ -310,3 +310,61 @@ def test_pasted_access_failure_is_not_reported_as_outage(error: str) -> None:
         text += f"$ {query_all_statuses(database, 'kube-system')}\n"
         text += "".join(f"pod/{pod} {database}\n{error}\n" for pod in PODS.values())
     assert [check.id for check in findings(text)] == ["exec-failed"]
+
+
+SEPARATE_COPIES = node_files("ant", {}) + node_files("bee", {NB.file: INTACT}) + node_files("cat", {SB.file: INTACT})
+
+
+@pytest.mark.parametrize("copy", ["", "bee", "cat"])
+def test_recover_rebuilds_each_database_on_node_that_has_its_only_copy(copy: str) -> None:
+    recovery = plan(SEPARATE_COPIES, copy=copy)
+    kept = {(NB, "bee"), (SB, "cat")}
+    others = {(steps.SetOldAside, db, node) for db in (NB, SB) for node in NODES if (db, node) not in kept}
+    assert changed_files(recovery) == {(steps.FoundCluster, *pair) for pair in kept} | others
+
+
+def test_recover_from_separate_copies_lets_no_node_bootstrap_empty_database() -> None:
+    """The first node in NODE_IPS creates every database that it lacks, unless it finds an nb leader."""
+    recovery = plan(SEPARATE_COPIES)
+    end = next(step for step in recovery.steps if isinstance(step, steps.ConfirmEnd))
+    assert end.addresses[0] == NODES["cat"]
+    starts = [(type(step), step.node) for step in recovery.steps if isinstance(step, steps.Label | steps.AwaitLeader)]
+    assert starts == [(steps.Label, "bee"), (steps.AwaitLeader, "bee"), (steps.Label, "cat"), (steps.Label, "ant")]
+
+
+@pytest.mark.parametrize("down", [{"cat"}, {"bee"}, {"bee", "cat"}], ids=lambda down: "+".join(sorted(down)))
+def test_keeping_new_cluster_is_offered_only_if_no_reachable_node_may_have_data(down: set[str]) -> None:
+    """ant has bootstrapped empty databases, and the input does not show the files of the other nodes."""
+    statuses = server_status("ant", NB, "e1234567", ("ant",)) + server_status("ant", SB, "f1234567", ("ant",))
+    view = read_cluster([Text("input", pod_table() + statuses)], partly=True).view
+    view = replace(view, nodes=tuple(replace(node, ready=node.name not in down) for node in view.nodes))
+    advice = [check.todo for check in diagnose(view) if check.id == "second-cluster"]
+    assert advice
+    for todo in advice:
+        assert ("--copy ant" in todo) == (down == {"bee", "cat"})
+        assert all(f"apply repair {node}" in todo for node in {"bee", "cat"} - down)
+
+
+def test_recover_restarts_member_that_pasted_node_ips_excludes() -> None:
+    cluster = read_cluster([Text("input", pod_table() + on_every_node(INTACT, INTACT))])
+    listed = {"NODE_IPS": NODES["ant"]}
+    view = replace(
+        cluster.view,
+        pods=tuple(replace(pod, env=listed) for pod in cluster.view.pods),
+        workloads=tuple(
+            replace(item, env=listed) if "NODE_IPS" in item.env else item for item in cluster.view.workloads
+        ),
+        unknown=frozenset({Fact.READY_SINCE}),
+    )
+    assert not changed_files(recover(view, (), "", cluster.files.get))
+    assert recover(replace(view, unknown=frozenset({Fact.NODE_IPS})), (), "", cluster.files.get).refusals
+
+
+def test_log_is_not_requested_for_node_without_pod() -> None:
+    cluster = read_cluster([Text("input", pod_table() + logs("exiting") + on_every_node(INTACT, INTACT))], partly=True)
+    view = replace(
+        cluster.view,
+        pods=tuple(pod for pod in cluster.view.pods if pod.node != "cat"),
+        logs=tuple(log for log in cluster.view.logs if log.node != "cat"),
+    )
+    assert not [line for check in diagnose(view, cluster.files) for line in check.commands if "kubectl logs" in line]
