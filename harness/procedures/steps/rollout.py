@@ -524,16 +524,6 @@ class RollNextPod(Step):
             fatal=True,
         )
 
-    def _can_restart_next(self, executor: Executor) -> bool:
-        """Return whether the next pod can be replaced now. Raise :class:`StepFailed` if its files are damaged."""
-        if self.blocked(view := executor.view()) is not None:
-            return False
-        victim = _find_next_victim(view)
-        if victim is None or victim.address not in view.node_ips or self.stage(view) is not RolloutStage.OUTDATED:
-            return True  # No server will start from these files.
-        require_intact_files(executor, view, victim)
-        return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
-
     def act(self, executor: Executor, view: ClusterView) -> None:
         min_ready = (
             central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
@@ -564,7 +554,7 @@ class RollNextPod(Step):
                 executor.annotate_pod(victim.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
             transfer_leadership_away(executor, victim.node if victim is not None and victim.ready else None, self.apart)
             # Check again, because another member may have failed during the leadership transfer.
-            executor.wait(lambda: self._can_restart_next(executor), SETTLE_TIMEOUT, "all other servers to be healthy")
+            executor.wait(lambda: _can_restart_next(self, executor), SETTLE_TIMEOUT, "all other servers to be healthy")
             if self.stage(executor.view()) is RolloutStage.HELD:
                 return  # NODE_IPS was reverted. A later step reports that.
 
@@ -630,6 +620,20 @@ class RollNextPod(Step):
             return Impact(gone, gone)
         kept = tuple(host for host in forecast.nb.members if host != self.leaver)
         return Impact(forecast.worst_restart(kept), forecast)
+
+
+def _can_restart_next(step: RollNextPod, executor: Executor) -> bool:
+    """Return whether the next pod can be replaced now. Raise :class:`StepFailed` if its files are damaged.
+
+    This is not a method, so that it calls the ``blocked`` of a mutated step (:mod:`harness.procedures.mutations`).
+    """
+    if step.blocked(view := executor.view()) is not None:
+        return False
+    victim = _find_next_victim(view)
+    if victim is None or victim.address not in view.node_ips or step.stage(view) is not RolloutStage.OUTDATED:
+        return True  # No server will start from these files.
+    require_intact_files(executor, view, victim)
+    return step.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
 
 @dataclass(frozen=True)

@@ -49,14 +49,14 @@ MUTANTS = {
     ),
     "no recheck before resuming rollout": SourceMutant(
         "harness.procedures.steps.rollout:RollNextPod.act",
-        "leadership transfer.\n        executor.wait(\n            lambda: self.blocked(executor.view()) is None",
-        "leadership transfer.\n        executor.wait(\n            lambda: True",
+        "lambda: _can_restart_next(self, executor)",
+        "lambda: True",
         f"{GUARDED_STEPS}::test_pod_is_not_deleted_if_member_dies_during_leadership_transfer[roll]",
     ),
     "no recheck before deleting pod": SourceMutant(
         "harness.procedures.steps.rollout:restart_member_pod",
-        "not health.all_problems(executor.view()), deadline",
-        "True, deadline",
+        "can_restart, deadline",
+        "lambda: True, deadline",
         f"{GUARDED_STEPS}::test_pod_is_not_deleted_if_member_dies_during_leadership_transfer[restart]",
     ),
     "scale-down checks only nb": SourceMutant(
