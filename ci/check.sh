@@ -186,7 +186,7 @@ nightly_install() {
   local dist=.make/dist
   local -x PYTHON=$PWD/$VENV/bin/python
   rm -rf $dist
-  stage "installation from a Git URL" ci/release/check-install.sh "git+file://$PWD"
+  stage "installation from a Git URL" ci/release/check-install.sh "git+file://localhost$PWD" # Older pip releases require a host.
   prepare "sdist and pure wheel" ci/release/pure.sh $dist || return 0
   stage "installation from the pure wheel" ci/release/check-install.sh $dist/*-any.whl
   [ -n "${WHEEL:-}" ] || prepare "compiled wheel" ci/release/compiled.sh 3.12 $dist $dist/*.tar.gz || return 0
