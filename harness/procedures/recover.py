@@ -8,7 +8,7 @@ stuck in ``joining``.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
@@ -199,6 +199,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
         copies,
         [db for db in further if db in with_leader],
         sb_source=sb_source,
+        inspected=[name for name in files if not _is_uninspected(files, name)],
     )
     plan = replace(
         plan,
@@ -810,6 +811,7 @@ def _plan_rebuild(
     *,
     empty_sb: bool = False,
     sb_source: Node | None = None,
+    inspected: Collection[str] = (),
 ) -> Plan:
     """Build the plan that rebuilds the databases in ``losses`` from the copies on ``source_node``.
 
@@ -819,6 +821,7 @@ def _plan_rebuild(
             with ovn-central and accept more writes.
         empty_sb: Whether to set all sb files aside too, so that ``source_node`` creates an empty sb when it starts.
         sb_source: The node to rebuild sb from, if ``source_node`` provides only nb.
+        inspected: The nodes whose files were read, which the advice must not ask for again.
     """
     databases = tuple(loss.database for loss in losses)
     sources = {Database.NB: source_node, Database.SB: sb_source or source_node}
@@ -897,7 +900,10 @@ def _plan_rebuild(
     ]
     joins = "; then add the other nodes" + " one at a time" * (len(others) > 1) if others else ""
     order = f"start {' and '.join(names)} as a single-member cluster from the copy on {source_node.name}{joins}"
-    checks = (*_run_checks(view, losses, unreachable, after, arguments), *_warn_about_newer_copies(losses, sources))
+    checks = (
+        *_run_checks(view, losses, unreachable, after, arguments, inspected),
+        *_warn_about_newer_copies(losses, sources),
+    )
     notes = _build_notes(
         view, losses, sources, [*((db, name) for db, name, _ in bootstrapped), *((db, n.name) for db, n in rivals)]
     )
@@ -945,7 +951,12 @@ def _start_member(view: ClusterView, node: Node, replicas: int) -> list[Step]:
 
 
 def _run_checks(
-    view: ClusterView, losses: list[DatabaseLoss], unreachable: tuple[str, ...], after: tuple[str, ...], arguments: str
+    view: ClusterView,
+    losses: list[DatabaseLoss],
+    unreachable: tuple[str, ...],
+    after: tuple[str, ...],
+    arguments: str,
+    inspected: Collection[str] = (),
 ) -> tuple[Check, ...]:
     checks = []
     for loss in losses:
@@ -961,16 +972,18 @@ def _run_checks(
             f"if {'it is' if len(names) == 1 else 'they are'} permanently lost: ovnswap plan {arguments} {options}"
         )
         todo = tag(f"start {join_names(names)} again; {if_gone}", Advice.START_NODES_OR_ELSE)
-        if all(_is_rejoining(view, losses, host) for host in unreachable):  # Reading their files would add nothing.
+        read = {host for host in unreachable if _is_host_ready(view, host) and view.name_at(host) in inspected}
+        unread_hosts = [host for host in unreachable if host not in read]
+        if all(_is_rejoining(view, losses, host) for host in unread_hosts):  # Reading their files would add nothing.
             wait = f"wait a minute for {join_names(names)} to rejoin, then check again"
             todo = tag(f"{wait}; if the problem persists: ovnswap plan {arguments} {options}", Advice.WAIT)
         elif uninspected := join_names(
-            view.name_at(host) for host in unreachable if _is_host_ready(view, host) and view.knows(Fact.NODES)
+            view.name_at(host) for host in unread_hosts if _is_host_ready(view, host) and view.knows(Fact.NODES)
         ):
             unread = f"the database files on {uninspected} have not been inspected: "
             todo = recommend_apply(arguments, before=unread, after=f"; or, {if_gone}")
             if view.from_input:
-                ready = [view.name_at(host) for host in unreachable if _is_host_ready(view, host)]
+                ready = [view.name_at(host) for host in unread_hosts if _is_host_ready(view, host)]
                 request = request_node_files(view, ready, arguments)
                 todo = tag(f"{unread}{request}; or, {if_gone}", NeedsAccess(request))
         checks.append(Check("AWAY", REFUSED, seen, why, todo, hosts=unreachable))

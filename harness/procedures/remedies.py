@@ -388,6 +388,10 @@ class RemedyFinder:
         )
         if not before or len(old) > 1 or len(new) > 1 or not (old or new):
             return None
+        # A Ready node that is still labeled and listed, and a member of one database, may have been kicked by mistake.
+        in_use = {*view.node_ips} & health.all_member_hosts(view)
+        if any(node.name in old and node.ready and node.address in in_use for node in view.labelled()):
+            return None
         node, spare, *_ = (*old, *new, "")
         request = PlanRequest(ProcedureName.GUARDED, "replace" if spare else "remove" if old else "add", node, spare)
         return next(

@@ -110,7 +110,7 @@ def test_following_advice_fixes_cluster_for_seeds_that_once_failed(number: int, 
 
 @pytest.mark.slow
 @pytest.mark.sampled("advice, outages", 3)
-@pytest.mark.parametrize("number", [63011, 63034, 63060, 63095, 63162])
+@pytest.mark.parametrize("number", [63011, 63034, 63060, 63095, 63162, 64052, 64132, 64165, 64170])
 def test_advice_from_pasted_output_fixes_outage_that_once_looped(number: int) -> None:
     outcome = run_state(number, use_pasted_input=True, outage=number % 4 == 0)
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])

@@ -297,13 +297,16 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server that is joining a database."""
     members = health.all_member_hosts(view)
     for database in DATABASES:
+        # Waiting cannot help if the other servers were queried and no member responded.
+        has_failed_query = any(report.database is database and report.status is None for report in view.reports)
+        has_no_member = has_failed_query and not health.members(view, database)
         for joiner in find_joining_servers(view, database):
             if joiner.host in members and not joiner.phase:
                 continue  # The one-database-only condition reports a member of only the other database.
             waits = describe_join_delay(view, database, joiner)
             if is_stuck(view, database, joiner) and is_partitioned(joiner):
                 todo, commands = connectivity_advice(view, database, joiner)
-            elif is_stuck(view, database, joiner):
+            elif is_stuck(view, database, joiner) or has_no_member:
                 todo, commands = "", ()
             else:
                 todo = (

@@ -14,7 +14,7 @@ from harness.procedures import request, steps
 from harness.procedures.advice_tags import Advice, InlineCommand, OutputRequest
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
-from harness.procedures.remedies import diagnose
+from harness.procedures.remedies import RemedyFinder, diagnose
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
 from tests.support.messages import mentions
@@ -368,3 +368,21 @@ def test_log_is_not_requested_for_node_without_pod() -> None:
         logs=tuple(log for log in cluster.view.logs if log.node != "cat"),
     )
     assert not [line for check in diagnose(view, cluster.files) for line in check.commands if "kubectl logs" in line]
+
+
+@pytest.mark.parametrize("database", [NB, SB])
+def test_member_missing_from_one_database_is_not_inferred_to_be_leaving(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(RemedyFinder, "is_allowed", lambda _self, _request: True)
+    view = healthy(3).view()
+    address = view.nodes[2].address
+
+    def kick(report):
+        servers = tuple(entry for entry in report.status.servers if f"[{address}]" not in entry.address)
+        return replace(report, status=replace(report.status, servers=servers))
+
+    view = replace(view, reports=tuple(kick(r) if r.database is database else r for r in view.reports))
+    assert RemedyFinder(view, {}.get).find_remaining_change() is None
+    unlabeled = replace(view, nodes=(*view.nodes[:2], replace(view.nodes[2], labels={})))
+    assert RemedyFinder(unlabeled, {}.get).find_remaining_change().node == view.nodes[2].name
