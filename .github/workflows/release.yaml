@@ -22,7 +22,7 @@ jobs:
       - run: ci/release/pure.sh dist
       - run: ci/release/check-install.sh dist/*.whl
       - run: ci/release/check-install.sh dist/*.tar.gz
-      - run: ci/release/check-install.sh "git+file://$PWD"
+      - run: ci/release/check-install.sh "git+file://localhost$PWD"
       - uses: actions/upload-artifact@v7
         with: {name: dist-pure, path: dist, if-no-files-found: error}
   compiled:
