@@ -36,7 +36,7 @@ from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WAR
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.view import NodeFiles
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import recover_damaged, recover_split, steps
+from harness.procedures import recover_damaged, recover_leftovers, recover_split, steps
 from harness.procedures.advice_tags import (
     Advice,
     NeedsAccess,
@@ -1152,6 +1152,8 @@ def _plan_remaining_steps(
         if uninspected := [name for name in unresponsive if _is_uninspected(files, name)]:
             # These files may contain the copy that --copy is meant to discard.
             raise explain_uninspected_files(view, (), uninspected, arguments)
+        if cleanup := recover_leftovers.plan_leftover_cleanup(view, lost_nodes, copy, files, arguments):
+            return cleanup
         raise NothingToDo("nb and sb both have a leader, so there is nothing to recover", todo="ovnswap status")
     plan_steps += [steps.ResetAgents(), *build_client_updates(view, after)]
     order = (

@@ -26,7 +26,7 @@ from harness.procedures.recover import recover
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.restore import restore
 from harness.procedures.retire import plan_retirement
-from harness.procedures.steps import RemoveChassis, RestartOutdated, RestoreBackup, RollNextPod, StopCentral
+from harness.procedures.steps import RemoveChassis, RestartOutdated, RestoreBackup, RollNextPod, SetAside, StopCentral
 from harness.util.quoting import word
 
 
@@ -118,6 +118,8 @@ class PlanRequest:
         stall |= plan.verb == PlanVerb.REPAIR and any(check.id == "Q-ROLL" for check in plan.checks)
         batch_sizes = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
         gone = next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
+        if plan.verb == PlanVerb.RECOVER and all(isinstance(step, SetAside) for step in plan.steps):
+            gone = tuple(dict.fromkeys(step.node for step in plan.steps if isinstance(step, SetAside)))
         from_kubernetes = any(isinstance(step, RemoveChassis) for step in plan.steps)
         files = (
             name

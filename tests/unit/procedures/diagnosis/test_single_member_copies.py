@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
-from harness import BadInput, ClusterSpec, create_cluster, diagnose
+from harness import BadInput, ClusterSpec, NothingToDo, create_cluster, diagnose
 from harness.cluster import Database, DatabaseCopy, NodeFiles
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.procedures.recover import recover
+from harness.procedures.request import PlanRequest
+from harness.procedures.steps import SetAside
 
 NB = Database.NB
 
@@ -48,3 +51,39 @@ def test_advice_prefers_copy_on_spare_only_if_running_member_lost_its_disk(lists
     advice = next(finding.todo for finding in findings if finding.id == "LAST-COPY")
     first_copy = advice.split("--copy ")[1].split()[0].rstrip(".")
     assert first_copy == (spare.name if lists_running_member else member.name)
+
+
+def outdated_files(view, spare) -> NodeFiles:
+    """Return an nb file of the running cluster that ends at the first log entry."""
+    peers = (("aaaa", spare.address), ("bbbb", view.nodes[0].address))
+    copy = DatabaseCopy(NB, NB.file, view.cluster_id(NB), "aaaa", 1, 1, 1, peers)
+    return NodeFiles(spare.name, (NB.file,), (copy,))
+
+
+def test_recovery_from_outdated_copy_suggests_setting_it_aside() -> None:
+    view, spare = view_and_spare(1)
+    with pytest.raises(NothingToDo) as raised:
+        recover(view, (), spare.name, {spare.name: outdated_files(view, spare)}.get)
+    assert raised.value.todo.endswith(f"ovnswap apply recover --copy {view.nodes[0].name} --gone {spare.name}")
+
+
+def test_keeping_running_cluster_only_sets_outdated_copy_aside() -> None:
+    view, spare = view_and_spare(1)
+    plan = recover(view, (spare.name,), view.nodes[0].name, {spare.name: outdated_files(view, spare)}.get)
+    assert plan.steps == (SetAside(NB, spare.name, spare.address, view.directory, given_up=False),)
+    assert not plan.refusals
+    assert PlanRequest.from_plan(plan).gone == (spare.name,)
+
+
+def test_keeping_running_cluster_suggests_running_apply_if_copy_is_unread() -> None:
+    view, spare = view_and_spare(1)
+    with pytest.raises(BadInput) as raised:
+        recover(view, (spare.name,), view.nodes[0].name, {spare.name: deferred_files(spare.name)}.get)
+    assert f"ovnswap apply recover --gone {spare.name}" in raised.value.todo
+
+
+def test_file_listing_in_pasted_input_is_not_treated_as_outdated_copy() -> None:
+    view, spare = view_and_spare(1)
+    files = {spare.name: NodeFiles(spare.name, (NB.file,))}
+    with pytest.raises(NothingToDo):
+        recover(replace(view, from_input=True), (spare.name,), view.nodes[0].name, files.get)
