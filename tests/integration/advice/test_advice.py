@@ -75,6 +75,7 @@ def test_following_advice_fixes_cluster_states_that_once_failed(state: str, seed
             (number, False)
             for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085, 51259)
         ),
+        (65105, False),
         *(
             (number, True)
             for number in (
@@ -110,7 +111,7 @@ def test_following_advice_fixes_cluster_for_seeds_that_once_failed(number: int, 
 
 @pytest.mark.slow
 @pytest.mark.sampled("advice, outages", 3)
-@pytest.mark.parametrize("number", [63011, 63034, 63060, 63095, 63162, 64052, 64132, 64165, 64170])
+@pytest.mark.parametrize("number", [63011, 63034, 63060, 63095, 63162, 64052, 64132, 64165, 64170, 65096])
 def test_advice_from_pasted_output_fixes_outage_that_once_looped(number: int) -> None:
     outcome = run_state(number, use_pasted_input=True, outage=number % 4 == 0)
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
