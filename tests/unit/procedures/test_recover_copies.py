@@ -70,7 +70,7 @@ def write_unreplicated(lab: LabExecutor, node: str) -> bool:
     host = lab.machines.hosts[node]
     with suppress(OSError):  # The write is never acknowledged.
         insert_marker(host.connect_local(NB, 1.0), "alone", 0.2)
-    return lab._control(host, NB, "cluster/change-election-timer", NB.schema, str(TIMER // 10)).ok
+    return lab._appctl(host, NB, "cluster/change-election-timer", NB.schema, str(TIMER // 10)).ok
 
 
 def leader(lab: LabExecutor) -> str | None:
