@@ -548,7 +548,7 @@ time.sleep(1e6)
 @pytest.mark.parametrize(
     ("mode", "event", "end"),
     [
-        ("kicks", "roll", ""),
+        ("kicks", "roll", "unsafe"),  # sb stalls, because the new node leads nb before the old pods list it.
         ("kicks", "dead", "unsafe"),
         ("forgets", "roll", "unsafe"),
         ("only-adds", "roll", "unsafe"),

@@ -27,11 +27,11 @@ MISTAKE_LOCATIONS = {
     "add.zh.md": None,
     "restart.zh.md": None,
     "cron-right/nightly.sh": None,
-    "helm-add.sh": None,
     "make-add/Makefile": None,
     "remove-node.sh": None,
     "role-restart/site.yml": None,
     "cron-wrong/weekly.sh": ("cron-wrong/lib.sh", 5),
+    "helm-add.sh": ("helm-add.sh", 18),  # In the rollout, the new node leads nb before the old pods list it.
     "make-remove/Makefile": ("make-remove/Makefile", 11),
     "role-add/add.yml": ("role-add/roles/ovn_member/tasks/main.yml", 12),
     "workflow.yml": ("workflow.yml", 17),

@@ -38,6 +38,8 @@ NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
 STALL = 30.0
 """A write stall, in seconds, that is too long to be explained by an election."""
+SLOW_SB_STALL = 90.0
+"""The limit for sb if each poll takes 15 s. The runner needs several polls to move an nb leader that northd lacks."""
 Undo = Callable[[], object]
 
 
@@ -139,10 +141,10 @@ def test_change_finishes_despite_interference(seed: int, tmp_path: Path) -> None
         assert ends[-1] == "done", ends
         with pytest.raises(NothingToDo):
             build_plan(request, lab.view(), lab.files)
-        assert_unharmed(lab)
+        assert_unharmed(lab, interfere)
 
 
-def assert_unharmed(lab: SimulatedExecutor) -> None:
+def assert_unharmed(lab: SimulatedExecutor, interference: object) -> None:
     view, central = lab.view(), lab.view().workload(CENTRAL)
     assert health.all_problems(view) == []
     assert central is not None
@@ -150,7 +152,8 @@ def assert_unharmed(lab: SimulatedExecutor) -> None:
     lab.sleep(60.0)
     history = lab.client().stop()
     for database in DATABASES:
-        assert history.stalls(database, STALL) == ()
+        limit = SLOW_SB_STALL if interference is slow and database is Database.SB else STALL
+        assert history.stalls(database, limit) == ()
         kept = [lab.rows(database, member.name) or frozenset() for member in view.labelled()]
         assert all(rows.issuperset(history.acknowledged(database)) for rows in kept)
 
@@ -200,7 +203,7 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
         assert ended.exit_code == 0, ended.output
         after = before if command != "resume" else before ^ {node, spare} - {""}
         assert {lab.view().name_at(host) for host in health.all_member_hosts(lab.view())} == after
-        assert_unharmed(lab)
+        assert_unharmed(lab, KINDS[seed])
 
 
 def wipe(lab: SimulatedExecutor, node: str) -> None:
