@@ -209,7 +209,8 @@ class AwaitConnected:
 class WriteGlobal:
     """A request to set options in NB_Global or SB_Global, for each of ``databases``, through the local server.
 
-    The result is an error message, empty on success. The call fails immediately if that server has no leader.
+    The result is an error message, empty on success. On the ``sim`` backend, the call fails immediately if that server
+    is down or disconnected from its cluster. On the ``ovsdb`` backend, it can block indefinitely without quorum.
     """
 
     databases: tuple[str, ...] = ("nb", "sb")

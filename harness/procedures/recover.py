@@ -226,7 +226,7 @@ def _plan_without_copy(
 ) -> Plan:
     """Return a plan that creates an empty sb, if only sb has no copy and the files of all nodes were inspected.
 
-    Otherwise, raise :class:`BadInput` with advice on how to find a copy.
+    Otherwise, or if ``copy`` names a specific file, raise :class:`BadInput` with advice on how to find a copy.
     """
     missing = [database for database, loss in losses.items() if loss is None]
     if missing == [Database.SB] and "/" not in copy:

@@ -22,9 +22,9 @@ DEFAULT_DATABASE_DIRECTORY = "/etc/origin/ovn"
 class InferredInstallation:
     """The settings of the ovn-central Deployment, as far as the input shows them.
 
-    ``known`` lists the settings that come from the input and are not defaults. If no procedure supports this
-    installation, ``unsupported`` holds the problem, the cause, the fix and optionally a finding ID. ``complaint`` is
-    the reason why the Deployment object could not be parsed, or "".
+    ``known`` shows whether the input confirms the label and the directory, even if they have their default values. If
+    the installation is unsupported or the input lists no Deployments, ``unsupported`` holds the problem, the cause, the
+    fix and optionally a finding ID. ``complaint`` is the reason why the Deployment object could not be parsed, or "".
     """
 
     label: tuple[str, str] = DEFAULT_NODE_LABEL

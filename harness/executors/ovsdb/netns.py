@@ -96,7 +96,10 @@ class NamespaceNetwork(HostNetwork):
 
     @cached_property
     def supports_delay(self) -> bool:
-        """Whether the kernel supports packet delay and loss. This is tested once, by loading both iptables rules."""
+        """Whether the kernel supports packet delay and loss.
+
+        This is tested once, by loading both iptables rules and starting a :class:`DelayQueue`.
+        """
         try:
             self._load_rules(CLIENT, [_LOSS_RULE, _DELAY_RULE])
             with linux.enter_netns(self._namespaces[CLIENT], self._home):

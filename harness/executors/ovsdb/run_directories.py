@@ -1,7 +1,8 @@
 """Create the temporary directory of each ``ovsdb`` lab (its run directory), and clean up after killed runs.
 
 A directory's name identifies its owner by PID namespace, PID and start time. The next run removes a directory whose
-owner has exited, and kills the processes whose ``OVNSWAP_RUN`` variable still names it.
+owner has exited, and kills the processes whose ``OVNSWAP_RUN`` variable still names it. It skips directories that are
+marked as kept, or that belong to another user or PID namespace.
 """
 
 from __future__ import annotations

@@ -446,7 +446,8 @@ class _RunSupervisor:
     """Injects each planned fault when the program makes the change that the fault is planned for.
 
     If ``last`` is not 0, the program is terminated after the change with that number. In a fault-free run, the
-    supervisor also records the effect of each change. ``lab`` is set if the program runs in a sandbox.
+    supervisor also records the effect of each change. ``lab`` is set if the program runs in a sandbox. Without a
+    sandbox, the supervisor injects the faults for step 0 before the program starts.
     """
 
     def __init__(
