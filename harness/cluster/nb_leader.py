@@ -68,8 +68,15 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
 
 
 def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:
-    """Return the NODE_IPS of each pod whose ovn-northd may hold the lock, because it lists the leader of sb."""
-    if (sb_leader := view.leader(Database.SB)) is None:
+    """Return the NODE_IPS of each pod whose ovn-northd may hold the lock, because it lists the leader of sb.
+
+    Return nothing while a live server may be about to stop, because the rollout is running or its pod is terminating.
+    OVSDB could choose that server as the next leader, and nb would then have to wait for an election timeout.
+    """
+    central, sb_leader = view.workload(CENTRAL), view.leader(Database.SB)
+    if central is None or not central.paused or sb_leader is None:
+        return []
+    if health.live_hosts(view, Database.NB) & {pod.address for pod in view.pods_of(CENTRAL) if pod.terminating}:
         return []
     host = host_of(sb_leader[1].address)
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in stopping)

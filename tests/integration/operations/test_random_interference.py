@@ -38,7 +38,7 @@ NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
 STALL = 30.0
 """A write stall, in seconds, that is too long to be explained by an election."""
-SLOW_SB_STALL = 90.0
+SLOW_SB_STALL = 120.0
 """The limit for sb if each poll takes 15 s. The runner needs several polls to move an nb leader that northd lacks."""
 Undo = Callable[[], object]
 

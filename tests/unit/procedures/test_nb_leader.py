@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from typing import Any
 
@@ -12,6 +13,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import LabExecutor, Reply
+from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
@@ -23,7 +25,8 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
-from harness.scenario import leader
+from harness.scenario import leader, swap, wait_until_healthy
+from harness.tape import Tape
 
 SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
@@ -105,6 +108,13 @@ def test_sb_stalls_until_runner_moves_nb_leader_that_active_northd_does_not_list
         Runner(lab, replace(plan, steps=(SetMinReadySeconds(CENTRAL, 31),))).run()  # This restarts no pod.
         lab.sleep(5)
         assert lab.client().history().acknowledged(Database.SB)
+
+
+def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_delete() -> None:
+    with closing(SimulatedExecutor(ClusterSpec(members=2, spares=1), Tape(seed=7))) as lab:
+        wait_until_healthy(lab)
+        outcome = swap(lab, guarded.add(lab.view(), lab.view().nodes[-1].name))
+        assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
 
 
 @pytest.mark.slow
