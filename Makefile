@@ -48,7 +48,7 @@ lock: venv ## update ci/constraints.txt after a change of dependencies (UPGRADE=
 bench: setup ## run the benchmarks
 	@ci/check.sh bench
 
-compiled: venv ## compile the simulator with mypyc into .make/compiled (almost twice as fast)
+compiled: venv ## compile the simulator with mypyc into .make/compiled, for faster rehearsals
 	@ci/check.sh compiled
 
 gate: setup ## gate the built-in procedures, and score the gate on their mutants (BUDGET=60s for each)
