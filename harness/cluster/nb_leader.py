@@ -67,16 +67,27 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
     return tuple(pod.address for pod in blocked_pods(view) if pod.address)
 
 
+def _is_server_about_to_stop(view: ClusterView) -> bool:
+    """Return whether a live server may be about to stop, because the rollout is running or its pod is terminating.
+
+    A terminating pod can remain visible for a long time. Once its replacement is Ready, the server at that address
+    belongs to the replacement.
+    """
+    central, pods = view.workload(CENTRAL), view.pods_of(CENTRAL)
+    if central is None or not central.paused:
+        return True
+    replaced = {pod.address for pod in pods if pod.active and pod.ready}
+    terminating = {pod.address for pod in pods if pod.terminating} - replaced
+    return not terminating.isdisjoint(health.live_hosts(view, Database.NB))
+
+
 def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:
     """Return the NODE_IPS of each pod whose ovn-northd may hold the lock, because it lists the leader of sb.
 
-    Return nothing while a live server may be about to stop, because the rollout is running or its pod is terminating.
-    OVSDB could choose that server as the next leader, and nb would then have to wait for an election timeout.
+    Return nothing while a live server may be about to stop. OVSDB could choose that server as the next leader, and nb
+    would then have to wait for an election timeout.
     """
-    central, sb_leader = view.workload(CENTRAL), view.leader(Database.SB)
-    if central is None or not central.paused or sb_leader is None:
-        return []
-    if health.live_hosts(view, Database.NB) & {pod.address for pod in view.pods_of(CENTRAL) if pod.terminating}:
+    if (sb_leader := view.leader(Database.SB)) is None or _is_server_about_to_stop(view):
         return []
     host = host_of(sb_leader[1].address)
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in stopping)
@@ -86,9 +97,10 @@ def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[
 def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | None:
     """Return the address of the leader of nb if it has to transfer leadership, or else None.
 
-    The leader must be in the NODE_IPS of every pod whose ovn-northd may hold the lock. If pods need the leader to
-    start, it must also be in the NODE_IPS of every starting pod. If no pod is starting, the Deployment's NODE_IPS takes
-    their place, because the next pod will get it.
+    If pods need the leader to start, it must be in the NODE_IPS of every starting pod. If no pod is starting, the
+    Deployment's NODE_IPS takes their place, because the next pod will get it. While the rollout is paused and no live
+    server's pod is terminating, the leader must also be in the NODE_IPS of every pod whose ovn-northd may hold the
+    lock.
 
     If no live member is in all of these lists, starting pods take precedence. Return None if a transfer could not help
     them either. Members at the addresses in ``stopping`` do not count as live.

@@ -8,6 +8,9 @@ from typing import Any
 
 import pytest
 
+from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
+from harness.addons.gate.stages import READING_SECONDS
+from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import CENTRAL, Database, kube_objects, nb_leader
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
@@ -22,7 +25,7 @@ from harness.procedures.steps import AwaitInOrder, RollNextPod, SetMinReadySecon
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.verdict import MAX_STALL_SECONDS, Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.scenario import leader, swap, wait_until_healthy
@@ -115,6 +118,14 @@ def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_dele
         wait_until_healthy(lab)
         outcome = swap(lab, guarded.add(lab.view(), lab.view().nodes[-1].name))
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
+
+
+def test_runner_moves_nb_leader_for_northd_while_replaced_pod_is_still_terminating() -> None:
+    variant = ClusterVariant(4, NEW, True, TODAY)
+    (subject,) = built_in_subjects("guarded:add")
+    summary = single_run.run(subject.case(variant, 1, READING_SECONDS))
+    assert summary.verdict is Verdict.DONE
+    assert max(summary.stalls) < MAX_STALL_SECONDS
 
 
 @pytest.mark.slow
