@@ -200,8 +200,9 @@ transfer_leadership() {
 
 # keep_nb_listed: keep the leader of nb in every pod's NODE_IPS, and in that of
 # the next pod. Otherwise ovn-northd may stall sb, and a pod cannot start if
-# OVN_VERSION_COMPATIBILITY is set. Starting pods take precedence. If the leader
-# is missing, transfer leadership, print why and fail.
+# OVN_VERSION_COMPATIBILITY is set. Starting pods take precedence. Running pods
+# do not count while a server is stopping, because it could become the leader.
+# If the leader is missing, transfer leadership, print why and fail.
 keep_nb_listed() (
   rows=$(pods) || query_failed "$rows"
   new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
@@ -217,11 +218,13 @@ keep_nb_listed() (
       return listed
     }
     $7 == "" && $5 == "True" { ready[$2] = $3; running[$2] = $8 }
+    $7 != "" && $5 == "True" { stopping[$2] = 1 }
     $7 == "" && $5 != "True" && has($8, $3) && has(new, $3) { lists[++n] = $8 }
     END {
       if (n == 0) lists[++n] = new
       all = n
       for (node in running) lists[++all] = running[node]
+      for (node in stopping) if ((node in ready) == 0) all = n
       if (report(all) == 0) report(n)
     }')
   [ -n "$unlisted" ] || exit 0

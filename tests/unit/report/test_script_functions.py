@@ -150,6 +150,37 @@ def test_script_refuses_to_remove_label_not_dedicated_to_ovn_central(tmp_path: P
     assert "changed" not in lines
 
 
+OLD_LIST, NEW_LIST = "10.0.0.1,10.0.0.2", "10.0.0.1,10.0.0.2,10.0.0.3"
+
+
+def pod_row(number: int, node_ips: str, deleted: str = "") -> str:
+    return f"pod{number}|node{number}|10.0.0.{number}|Running|True|2026-01-01|{deleted}|{node_ips}"
+
+
+@pytest.mark.parametrize(
+    ("rows", "transfers"),
+    [
+        pytest.param([pod_row(1, NEW_LIST), pod_row(2, NEW_LIST)], False, id="every-pod-lists-leader"),
+        pytest.param([pod_row(1, OLD_LIST), pod_row(2, NEW_LIST)], True, id="running-pod-lacks-leader"),
+        pytest.param([pod_row(1, OLD_LIST), pod_row(2, OLD_LIST, "now")], False, id="server-is-stopping"),
+        pytest.param(
+            [pod_row(1, OLD_LIST), pod_row(2, OLD_LIST, "now"), pod_row(2, NEW_LIST)], True, id="pod-is-replaced"
+        ),
+    ],
+)
+def test_script_transfers_nb_leadership_for_northd_unless_server_is_stopping(rows: list[str], transfers: bool) -> None:
+    pods = " ".join(f"'{row}'" for row in [*rows, pod_row(3, NEW_LIST)])
+    stubs = f"""pods() {{ printf '%s\\n' {pods}; }}
+ips() {{ echo {NEW_LIST}; }}
+ask() {{ :; }}
+read_raft() {{ echo node3; }}
+transfer_leadership() {{ echo "transfer $*"; }}"""
+    text = f"{required_functions(['keep_nb_listed'])}\n{stubs}\nkeep_nb_listed"
+    done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=False, timeout=60)
+    assert (done.returncode, done.stderr) == (int(transfers), "")
+    assert ("transfer nb node3" in done.stdout) is transfers
+
+
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
     functions = resources.files("harness.report").joinpath("plan_functions.sh").read_text(encoding="utf-8")
     env = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "PS1": "", "PS2": ""}
