@@ -20,6 +20,7 @@ from harness.addons.gate.result import (
     StageResult,
     compute_metrics,
     describe_long_stall,
+    find_long_stall,
     group_failures,
     is_failed_run,
 )
@@ -248,6 +249,7 @@ class StageRunner:
             incomplete_reason=self._stop_reason,
             strict=self._settings.strict,
             long_stall_description=describe_long_stall(runs),
+            long_stall_case=longest[1].case if (longest := find_long_stall(runs)) else None,
             coverage=(len(tried), sum(self._cells.values()) if all(self._cells.values()) else 0),
         )
 

@@ -13,6 +13,7 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
+from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import explain_foreign_pause
 from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -155,6 +156,8 @@ class GateResult:
     """The execution method of a script or runbook (built-in interpreter or sandbox), or "" for a plan."""
     is_idle: bool = False
     """Whether the program changes nothing on a healthy cluster. Faults are injected at changes, so none was tested."""
+    long_stall_case: Case | None = None
+    """The test case of the run that ``long_stall_description`` describes."""
 
     @property
     def coverage_level(self) -> str:
@@ -285,14 +288,18 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
     )
 
 
+def find_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterVariant, RunSummary] | None:
+    """Return the fault-free run with the longest write stall and its cluster, or None if it is within the limit."""
+    fault_free = [(shape, s) for _, shape, s in runs if not (s.case.hits or s.recovers or is_failed_run(s, shape))]
+    longest = max(fault_free, key=lambda pair: max(pair[1].stalls), default=None)
+    return longest if longest is not None and max(longest[1].stalls) > MAX_STALL_SECONDS else None
+
+
 def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
     """Describe the longest write stall of the fault-free runs, or return "" if it is within the limit."""
-    stalls = [
-        (max(s.stalls), shape) for _, shape, s in runs if not (s.case.hits or s.recovers or is_failed_run(s, shape))
-    ]
-    seconds, shape = max(stalls, key=lambda pair: pair[0], default=(0.0, None))
-    if shape is None or seconds <= MAX_STALL_SECONDS:
+    if (longest := find_long_stall(runs)) is None:
         return ""
+    shape, seconds = longest[0], max(longest[1].stalls)
     return (
         f"L2: writes stop for {seconds:.0f} s in a fault-free run (limit: "
         f"{MAX_STALL_SECONDS:.0f} s) on {shape.description}"

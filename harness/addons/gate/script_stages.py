@@ -89,8 +89,8 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     """
     started_at, path = settings.clock(), Path(subject.file)
     case = as_is.build_script_case(path, subject.base, None, subject.arguments)
-    calm = Script(path, subject.arguments, subject.data).run(case, settings.should_stop)
-    idle = None if calm.changes else as_is.lint_idle_program(subject, case.spec, calm, settings.should_stop)
+    baseline = Script(path, subject.arguments, subject.data).run(case, settings.should_stop)
+    idle = None if baseline.changes else as_is.lint_idle_program(subject, case.spec, baseline, settings.should_stop)
     if idle is None:
         return None
     no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")

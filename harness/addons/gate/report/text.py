@@ -38,13 +38,20 @@ def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -
     return [*lines[:-1], *more]
 
 
-def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
-    yield verdict_line(result)
+def _next_command_lines(result: GateResult) -> Iterator[str]:
+    """Yield the command that shows the cause of a failed gate, if there is one."""
     if result.errors and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
         yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *arguments])}"
     elif result.failures:
         yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
+    elif result.long_stall_case is not None:
+        yield f"next: {format_replay_command(result, result.long_stall_case)}"
+
+
+def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
+    yield verdict_line(result)
+    yield from _next_command_lines(result)
     yield ""
     yield from (_finding_line(result, cause, details=details) for cause in result.root_cause_findings)
     for failure in result.failures[:MAX_SHOWN_FAILURES]:

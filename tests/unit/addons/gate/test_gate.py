@@ -28,7 +28,7 @@ from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
 from harness.addons.gate.report.junit import format_junit
 from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report, gate_data
+from harness.addons.gate.report.text import format_gate_report, format_replay_command, gate_data
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, describe_long_stall, group_failures
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.subject import built_in_subjects, subjects_from_file
@@ -210,6 +210,15 @@ def test_long_stall_or_empty_result_does_not_pass(passed: GateResult, caught: Ga
     assert replace(passed, stages=()).verdict == INCONCLUSIVE
     assert describe_long_stall([]) == ""
     assert group_failures([]) == []
+
+
+def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.addons.gate.result.MAX_STALL_SECONDS", 0.0)
+    (subject,) = built_in_subjects("guarded:remove", (3,))
+    result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
+    assert (result.verdict, result.failures) == (FAILED, ())
+    assert not result.long_stall_case.hits
+    assert f"next: {format_replay_command(result, result.long_stall_case)}" in format_gate_report([result])
 
 
 # -- outputs ----------------------------------------------------------------------------------------------------------
