@@ -22,7 +22,8 @@ COST_SINCE = (1, 22)
 BRAKE = 30
 """The ``minReadySeconds`` of ovn-central while ovnswap replaces its pods.
 
-A paused Deployment with this value is assumed to have been paused by ovnswap.
+It leaves enough time to pause the rollout before the next pod is deleted, and is far below the Deployment's progress
+deadline of 600 s. A paused Deployment with this value is assumed to have been paused by ovnswap.
 """
 
 

@@ -45,12 +45,7 @@ NODE_COMMANDS = (
     CommandKind.ROLL,
 )
 
-BRAKE = 30
-"""The minReadySeconds value during a controlled rollout.
-
-It leaves enough time to pause the rollout before the next pod is deleted. It is also far below the Deployment's
-progress deadline of 600 s.
-"""
+BRAKE = rollout_order.BRAKE
 
 
 @dataclass(frozen=True, slots=True)

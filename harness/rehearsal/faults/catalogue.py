@@ -103,7 +103,7 @@ _ALL_FAULTS = (
     _temporary_fault("sb-only", "only the node's sb Raft traffic is blocked for 45 s", _F.SB_CUT, 45.0, _F.HEAL),
     _temporary_fault("bridge", "only the link between two members is down for 45 s", _F.BRIDGE, 45.0, _F.HEAL),
     _temporary_fault("delay", "the node's Raft traffic is delayed by 1 s for 45 s", _F.DELAY, 45.0, _F.HEAL),
-    _temporary_fault("loss", "the node's Raft traffic loses a third of its packets for 45 s", _F.LOSS, 45.0, _F.HEAL),
+    _temporary_fault("loss", "the node's Raft traffic loses 20-33 % of its packets for 45 s", _F.LOSS, 45.0, _F.HEAL),
     _temporary_fault(
         "reorder", "the node's Raft traffic is reordered across connections for 45 s", _F.REORDER, 45.0, _F.HEAL
     ),
