@@ -113,9 +113,25 @@ def _first_to_delete(view: ClusterView, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     return tuple(candidates.values())
 
 
+def _pods_of_next_replica_set(pods: Sequence[Pod]) -> Sequence[Pod]:
+    """Return those of the outdated ``pods`` whose ReplicaSet the Deployment scales down next.
+
+    That is the oldest ReplicaSet that has a NotReady pod, or else the oldest one. The view has no ReplicaSets, so the
+    oldest pod stands in for its ReplicaSet's age. If a creation time is unknown, return all pods.
+    """
+    created: dict[str, float] = {}
+    for pod in pods:
+        if pod.created is None:
+            return pods
+        created[pod.template] = min(pod.created, created.get(pod.template, pod.created))
+    candidates = [pod.template for pod in pods if not pod.ready] or created
+    oldest = min(candidates, key=created.__getitem__, default="")
+    return [pod for pod in pods if pod.template == oldest]
+
+
 def next_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
     """Return the outdated pods that the rollout may delete next. There are at most two candidates."""
-    return _first_to_delete(view, outdated_pods(view, workload))
+    return _first_to_delete(view, _pods_of_next_replica_set(outdated_pods(view, workload)))
 
 
 def next_victim(view: ClusterView, workload: Workload) -> Pod | None:
@@ -174,7 +190,12 @@ def is_deleted_last(view: ClusterView, workload: Workload, node: str) -> bool:
         return True
     if not mine.ready:
         return False
-    others = [pod for pod in pods if pod is not mine and pod.ready]
+    ready = [pod for pod in pods if pod.ready]
+    while mine not in (first := _pods_of_next_replica_set(ready)):
+        ready = [pod for pod in ready if pod not in first]
+    if len(first) < len(ready):  # A newer ReplicaSet is scaled down later, regardless of deletion costs.
+        return False
+    others = [pod for pod in first if pod is not mine]
     if may_have_deletion_cost(view) and any(deletion_cost(mine) <= deletion_cost(pod) for pod in others):
         return False
     if has_deletion_cost(view):

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from harness import executors
-from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster import CENTRAL, DATABASES, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, upsert_record
 from harness.cluster.spec import ClusterSpec
@@ -94,6 +94,23 @@ def test_plan_distinguishes_replica_sets_with_same_node_ips(lab):
     set_image(lab, "v1.13.17")
     run(lab, build_replace_plan(lab, D, C))
     assert members(lab) == {A, B, C}
+
+
+def test_rollout_deletes_predicted_pod_if_outdated_pods_have_two_replica_sets(lab):
+    run_until(lab, build_replace_plan(lab, C, D), "roll pod 2 of 3")
+    set_image(lab, "v1.13.16")
+    view = lab.view()
+    central = view.workload(CENTRAL)
+    outdated = rollout_order.outdated_pods(view, central)
+    assert len({pod.template for pod in outdated}) == 2
+    predicted = rollout_order.next_victim(view, central)
+    assert not rollout_order.is_deleted_last(view, central, predicted.node)
+
+    def deleted():
+        return {pod.name for pod in outdated} - {pod.name for pod in lab.view().pods_of(CENTRAL) if pod.active}
+
+    lab.resume(CENTRAL)
+    assert lab.wait(deleted, 60, "the rollout to delete a pod") == {predicted.name}
 
 
 def test_rollback_continues_after_repair_of_rejoined_node(lab, tmp_path, monkeypatch):

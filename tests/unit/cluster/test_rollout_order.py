@@ -45,6 +45,17 @@ def test_unscheduled_pod_is_deleted_first() -> None:
     assert pod.name == "pending"
 
 
+def test_oldest_replica_set_shrinks_first_regardless_of_deletion_cost() -> None:
+    cluster = healthy(3)
+    cluster.put_pod(cluster.pod_on(A).name, template="old", created=1.0, annotations={rollout_order.DELETION_COST: "9"})
+    for node in (B, C):
+        cluster.put_pod(cluster.pod_on(node).name, template="newer", created=2.0)
+    assert next_deleted_node(cluster) == A
+    assert not rollout_order.is_deleted_last(*change_node_ips(cluster), A)
+    assert rollout_order.is_deleted_last(*change_node_ips(cluster.crash(C)), B) is True
+    assert next_deleted_node(cluster) == C, "a NotReady pod is deleted first, even from a newer ReplicaSet"
+
+
 def test_terminating_failed_and_updated_pods_are_not_deleted() -> None:
     cluster = healthy(3).rollout_halfway(("172.18.0.3", "172.18.0.4"), (C,))
     cluster.put_pod(cluster.pod_on(B).name, terminating=True)
