@@ -42,7 +42,10 @@ _EDIT_PATTERN = re.compile(rf"(?P<name>[^;#=]+)#(?P<nth>{_NUMBER_PATTERN})=(?P<v
 
 @dataclass(frozen=True, slots=True, order=True)
 class Edit:
-    """An override that sets the ``nth`` choice called ``name`` to ``value``. ``nth`` counts from 1."""
+    """An override for one random choice of a simulated run, such as the delay of one message.
+
+    It sets the ``nth`` choice called ``name`` to ``value``. ``nth`` counts from 1.
+    """
 
     name: str
     nth: int

@@ -86,7 +86,11 @@ class Grade(Enum):
 
 
 class Invariant:
-    """A property. Subclasses set ``id``, ``statement`` and ``source``."""
+    """A property that a run must satisfy. Subclasses set ``id``, ``statement`` and ``source``.
+
+    ``id`` is a short identifier such as P2, and ``statement`` states the property in one sentence. ``source`` cites
+    where the property comes from, such as a section of the Raft dissertation or an upstream issue.
+    """
 
     id: ClassVar[str]
     statement: ClassVar[str]

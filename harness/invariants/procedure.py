@@ -136,6 +136,8 @@ def _stopped_hosts(action: OperatorAction) -> frozenset[str]:
 class WorstMargin(Invariant):
     """Checks that the procedure itself never causes a quorum loss, and tracks each database's fault tolerance.
 
+    A database's margin is the number of further server failures that it can tolerate. It is negative without quorum.
+
     A loss is exempt if faults on the hosts in :attr:`RunContext.forgiven` explain it. Probes fail while there is no
     quorum, so the kubelet may then restart healthy servers. Further losses are therefore also exempt for three minutes
     after an exempt loss, and for three minutes after quorum returns.
@@ -453,7 +455,11 @@ class NewMemberVotes(Invariant):
 
 
 def _tag_mismatch(text: str, observed: Iterable[str], expected: Iterable[str]) -> str:
-    """Tag ``text`` with the addresses in which the two lists differ. A pod without an address does not count."""
+    """Return the violation message ``text`` with a :class:`ValueMismatch` attached as machine-readable metadata.
+
+    The metadata holds the addresses that are in only one of ``observed`` and ``expected``. An empty address, from a pod
+    that has none yet, is ignored.
+    """
     return tag(text, ValueMismatch(frozenset(host for host in {*observed} ^ {*expected} if host)))
 
 

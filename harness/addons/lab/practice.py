@@ -215,7 +215,11 @@ class PracticeSession:
 
 
 def is_tidiness_violation(violation: str) -> bool:
-    """Return whether the message ``violation`` is about an invariant that concerns only tidiness (``Grade.ORDER``)."""
+    """Return whether the message ``violation`` names a property whose violation can mean unfinished work.
+
+    An example is a rollout that was left paused. Such a property has the grade ``Grade.ORDER``, either throughout the
+    run or for the end state.
+    """
     invariant_id = find_invariant_id(violation)
     return any(
         invariant.id == invariant_id and Grade.ORDER in (invariant.grade, invariant.end_grade)

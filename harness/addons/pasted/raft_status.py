@@ -30,14 +30,14 @@ _PARTS = ("next_index=", "match_index=", "last msg", " ms ago", "(self)", " at t
 _HEADLESS = ("Cluster ID:", "Server ID:", "Servers:", "Election timer:")
 _STORAGE = re.compile(r"status: (\S.*)")
 _NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb) status: (?P<words>\S.*)")
-"""A storage status with its pod name, as printed by harness.procedures.steps.command_lines.storage_line."""
+"""A storage status with its pod name, as printed by the command from ``command_lines.query_storage_status``."""
 _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
 _CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
 """A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
 _HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*)(?: (?P<database>nb|sb))?")
 """Matches the ``pod/NAME`` heading above each server's response, in a shell loop that queries all servers.
 
-``harness.procedures.steps.command_lines.every_status`` suggests such a loop.
+``harness.procedures.steps.command_lines.query_all_statuses`` suggests such a loop.
 """
 MAX_WRAPPED_ROWS = 6
 """The maximum number of terminal rows for one wrapped status line."""
@@ -295,6 +295,10 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
 
 
 def _named_errors(section: CommandSection) -> Iterator[StatusResponse]:
+    """Yield a response for each failed status query whose error message follows a ``pod/NAME`` heading.
+
+    The heading identifies the server, which the error message alone does not. Unrecognized errors are skipped.
+    """
     heading, queried = None, mentioned_databases(section.command)
     # A `pod/NAME` heading may omit the database only in a loop that queries the status of a single database.
     default = min(queried) if is_loop(section.command) and "/status" in section.command and len(queried) == 1 else ""

@@ -127,6 +127,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         return self._cached_view[1]
 
     def ask(self, pods: Mapping[str, object]) -> tuple[Report, ...]:
+        """Return the Raft status of nb and then of sb on each node. Only the keys of ``pods`` (node names) are used."""
         return tuple([self.status(database, node) for database in DATABASES for node in pods])
 
     def status(self, database: Database, node: str) -> Report:

@@ -77,7 +77,7 @@ class SetMinReadySeconds(Step):
         return (f"kubectl patch deployment -n {word(view.namespace)} {word(self.workload)} -p {word(patch)}",)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
-        """Return the step's line in an exported script.
+        """Return the shell command that runs this step in an exported plan script.
 
         The script reads the previous minReadySeconds at run time, because the plan's input may not contain it.
         """
