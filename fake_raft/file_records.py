@@ -207,8 +207,12 @@ def serialize_header(header: Header, schema: Schema | None) -> str:
 def serialize_snapshot(data: tuple[str, ...], schema: Schema | None) -> str:
     """Serialize a snapshot's ``data`` as the ``prev_data`` field of a header.
 
-    If ``data`` is only a snapshot that was read from a real file, it is returned unchanged. Any later commands are
-    merged into it. If ``data`` does not start with such a snapshot, ``schema`` is required.
+    ``data`` lists the commands that the snapshot covers. Each is either JSON text from a real database file, or a
+    marker, which is the plain string that a simulated client writes. There are three cases:
+
+    - A single JSON item is already a snapshot, and is returned unchanged.
+    - If more commands follow a JSON item at the start, they are applied to it, and the result is serialized.
+    - Otherwise, the snapshot is built from an empty database. This raises :class:`Wrong` if ``schema`` is None.
     """
     if len(data) == 1 and isinstance(data[0], Json):
         return str(data[0])

@@ -24,9 +24,14 @@ class Profile:
 
     Attributes:
         pre_vote: See :class:`PreVote`.
-        join_by_commit: A joining server becomes a member when it sees its addition committed or is elected. Pending
-            additions are dropped when leadership is lost, and transfers prefer the most up-to-date server. A joining
-            server probes its connections only after ten minutes.
+        join_by_commit: Whether the release has the fixes for joining a cluster (see ``JOIN_FIX_VERSIONS``). The model
+            enables these four behaviors together:
+
+            - A joining server completes its join when it learns that a configuration which includes it is committed.
+              It also completes the join if it wins an election.
+            - A leader that loses leadership forgets the servers that it was still adding.
+            - A leadership transfer prefers the peer with the most up-to-date log.
+            - A joining server sends an inactivity probe only after a connection has been idle for ten minutes.
         patient_leave: A leaving leader transfers leadership before requesting removal, and a leaving server can
             campaign. A repeated removal request gets the reply "in progress" until the removal commits. Without this
             flag, it gets a success reply too early.

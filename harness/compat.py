@@ -219,7 +219,11 @@ class _AliasingLoader:
 
 
 class Finder:
-    """An import finder that provides removed modules and adds released names to existing ones."""
+    """An import hook that keeps code written for earlier ovnswap releases working.
+
+    If a module listed in ``released_names.txt`` no longer exists, the hook creates a substitute that forwards to the
+    new locations. If a module still exists, the hook loads it normally and adds aliases for its moved or renamed names.
+    """
 
     @classmethod
     def find_spec(

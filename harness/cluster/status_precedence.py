@@ -172,7 +172,12 @@ PeerReport = tuple[ServerEntry, MemberStatus | None]
 def _authoritative_statements(
     own: Mapping[str, Statement], node_at: Callable[[str], str | None]
 ) -> Mapping[str, Statement]:
-    """Return the authoritative statement for each node in one database. ``own`` has the servers' own statements."""
+    """Decide which status report to trust for each node's server in one database, and return the reports by node.
+
+    A :class:`Statement` is a server's ``cluster/status`` result together with its time. ``own`` maps each queried node
+    to the latest result from its own server. A peer, normally the leader, also reports on that server. The rules in
+    the module docstring decide whether the peer's report replaces the server's own.
+    """
     statuses = [statement.status for statement in own.values() if statement.status is not None]
     resolved = {
         node: _without_status(statement, f"{RESTARTED_EMPTY} (term {statement.status.term})")

@@ -65,7 +65,11 @@ class RunContext:
     divided: frozenset[str] = frozenset()
     """All cluster IDs of each database that had several at the start. A recovery keeps one and abandons the others."""
     rivals: frozenset[str] = frozenset()
-    """The IDs of the servers that were additional leaders in the leader's term at the start."""
+    """The IDs of the servers that were already a second leader when the run started.
+
+    Such a server claims leadership in the same Raft cluster and term as the database's leader. The run did not cause
+    this, so the check for one leader per term ignores the statuses of these servers.
+    """
     set_aside: Callable[[Database, frozenset[str]], Mapping[str, frozenset[str]]] | None = None
     """A function that returns the test client's rows in each renamed file of a database, by the file's location.
 

@@ -79,7 +79,8 @@ def _has_quorum(copy: DatabaseCopy, intact: Iterable[DatabaseCopy]) -> bool:
 def _explain_salvage(view: ClusterView, best: DatabaseCopy, intact: Sequence[DatabaseCopy]) -> BadInput:
     """Return an error whose suggested command copies the readable records of the damaged copy ``best`` to a new file.
 
-    Each record has two lines, so the command keeps twice as many lines as ovsdb-tool can read records.
+    The command counts the records that ``ovsdb-tool show-log`` can read before it reaches the damage. Each record takes
+    two lines in the file, so for N readable records, the command copies the first 2 * N lines.
     """
     name, node = word(best.name), clean(best.node)
     records = f"$(ovsdb-tool show-log {name} 2>/dev/null | grep -c '^record ')"

@@ -1,7 +1,11 @@
-"""Handle the files of a former member that are not ahead of a single-member cluster.
+"""Plan the cleanup of outdated database files on a former member's node, so that the LAST-COPY finding clears.
 
-``status`` cannot read these files, so it reports LAST-COPY for as long as they are in place. ``recover`` can read them,
-and must therefore offer a way to clear that finding.
+A database that has only one member may have been bootstrapped on an empty disk. Files on a former member's node could
+then be the last copy of the real data. Reading them needs a helper pod, which ``ovnswap status`` does not create, so it
+reports LAST-COPY for as long as the files are in place.
+
+``ovnswap apply recover`` does read the files. If they are not more up to date than the running cluster, there is
+nothing to recover, and the plan from this module only renames them.
 """
 
 from __future__ import annotations

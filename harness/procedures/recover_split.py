@@ -1,8 +1,13 @@
 """Start a recovered cluster whose nb and sb were rebuilt on different nodes.
 
-If Kube-OVN's start script finds no nb leader, the first node in NODE_IPS creates each database that it has no file for.
-Both source nodes lack one database, so the order matters. The node with sb is listed first, but the node with nb starts
-first. The node with nb therefore joins sb instead of creating it, and the node with sb finds an nb leader.
+One node has only the rebuilt nb file (the nb node), and another has only the rebuilt sb file (the sb node). Each must
+get its missing database by joining the other node's Raft cluster. However, Kube-OVN's start script bootstraps a missing
+database as a new, empty cluster if it runs on the first node of NODE_IPS and finds no nb leader. The plan uses this
+order so that the two conditions never hold together:
+
+1. List the sb node first in NODE_IPS.
+2. Start the nb node. It is not first in NODE_IPS, so it tries to join sb instead of bootstrapping it.
+3. Start the sb node once nb has a leader. Its start script finds that leader, so it joins nb.
 """
 
 from __future__ import annotations

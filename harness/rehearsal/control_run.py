@@ -200,7 +200,8 @@ def explain_foreign_pause(summary: RunSummary) -> str:
         return ""
     if not all(has_tag(reason, ProblemKind.LEFT_PAUSED) for reason in summary.reasons):
         return ""
-    # A fault that is injected before a step precedes that step's action.
+    # Find the first step that acts after the fault. That is the fault's own step if the fault is injected before it,
+    # and otherwise the next step. planned.step counts from 1, but the index counts from 0.
     first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
     steps = _plan_steps(replace(case, hits=()))
     if any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:]):
@@ -247,9 +248,10 @@ def _case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> Case:
 
 
 def comparable_size(case: Case, context: FaultContext) -> int:
-    """Return how many members the idle comparison cluster needs for a failed run of ``case``.
+    """Return the cluster size to use in the control run for a failed run of ``case``.
 
-    ``context`` is the state of the cluster when the run's fault was injected.
+    A control run injects the same fault into a cluster where no procedure is running. This shows whether the fault
+    alone causes the failure. ``context`` is the state of the tested cluster when the fault was injected.
     """
     # For a recovery, compare with a cluster of the members that were running, which may be only one.
     if case.wanted.verb == PlanVerb.RECOVER:

@@ -49,8 +49,11 @@ def apply_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
 def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...]) -> None:
     """Power off ``nodes``, and delete the Node objects of those that are also in ``deleted``.
 
-    Before deleting, wait until the nodes are NotReady and, if quorum remains, leaders are elected. Without quorum, the
-    kubelet keeps restarting the surviving servers, so finally wait until they respond.
+    The Node objects are deleted only after Kubernetes reports all of ``nodes`` as NotReady. If enough members survive
+    for a quorum, both databases must also have a leader by then.
+
+    Before returning, wait until the surviving servers respond to status queries, because the kubelet keeps restarting
+    them if quorum is lost. A timeout of this last wait is ignored.
     """
     for node in nodes:
         lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))

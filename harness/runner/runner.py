@@ -194,8 +194,9 @@ class Runner:
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
-                # Client writes stall if the leader is missing from their OVN_DB_IPS, for example because another tool
-                # has reverted it. Transfer leadership away from such members before stopping.
+                # A client can write only if its OVN_DB_IPS lists the leader. A member may be missing from that list,
+                # for example because another tool has reverted it. Before stopping, transfer leadership away from
+                # each unlisted member, so that the clients can keep writing.
                 with suppress(OvnswapError):
                     for host in sorted(find_members_unknown_to_clients(view := self._executor.view())):
                         transfer_leadership_away(self._executor, view.name_at(host))

@@ -13,7 +13,11 @@ NO_OP, WRITE, CHANGE = range(3)
 
 
 class LogStore:
-    """A table of all distinct Raft logs created so far. A log is identified by its number, which indexes each list."""
+    """A table of all distinct Raft logs created so far. Each log is identified by a number.
+
+    The table's columns are list attributes, such as ``terms`` and ``writes``, with one item per log. For example,
+    ``terms[n]`` holds the term of each entry of log ``n``, and ``writes[n]`` is the number of client writes in it.
+    """
 
     def __init__(self, servers: int) -> None:
         self.servers = servers

@@ -373,9 +373,9 @@ def _infer_members(
         and section.verb == PlanVerb.REMOVE
         and len(members) - (address in members) < (_final_replicas(section) or 0)
     ):
-        members = _insert_address(
-            members, next_free_address([*members, address] if address else members)
-        )  # The final replica count exceeds the remaining members, so the file's address list must be incomplete.
+        # The runbook scales ovn-central to more replicas than there would be members after the removal. The cluster
+        # must therefore have a member whose address the runbook does not mention, so assign it an unused address.
+        members = _insert_address(members, next_free_address([*members, address] if address else members))
     if (
         not address
         and (known or section.verb == PlanVerb.RECOVER)

@@ -116,7 +116,11 @@ def _may_have_unqueried_leader(view: ClusterView, database: Database) -> bool:
 
 
 def _count_stale_members(view: ClusterView, database: Database) -> int:
-    """Count the members that are lost. Of several members at one address, at most one can ever run."""
+    """Count the stale members of ``database``: servers in its Raft configuration that are not expected to return.
+
+    A member is stale if its ``is_lost`` method says so. In addition, only one server can run at an address. If several
+    members share an address, all but one of them therefore count as stale, even if none is known to be lost.
+    """
     lost = Counter(server.host for server in configured_servers(view, database) if server.is_lost(view))
     configured = Counter(health.member_hosts(view, database))
     return sum(max(lost[host], count - 1) for host, count in configured.items())
