@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from harness import Fault, FaultKind, Tape, scenario
+from harness.cluster import CENTRAL, DATABASES, Versions, health
+from harness.cluster.faults import FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
 from harness.procedures import documented, guarded
@@ -53,6 +56,29 @@ def test_guarded_remove_of_dead_node_from_three_members_is_refused(ovn: support.
         support.swap(executor, guarded.remove(before, node))
     after = executor.view()
     assert {w.name: dict(w.env) for w in after.workloads} == {w.name: dict(w.env) for w in before.workloads}
+
+
+@pytest.mark.ovn(backends=["sim"])  # The crash must happen between the last status check and the pod deletion.
+def test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes(ovn: support.ClusterFactory) -> None:
+    """Kubernetes deletes the NotReady pod first. Both other members would then have to restart, so the plan is refused.
+
+    The refusal suggests restoring the label and NODE_IPS, after which the removal succeeds.
+    """
+    versions = Versions(kubernetes=(1, 27), kube_ovn="v1.12.28", ovs="3.1")
+    executor = ovn(ClusterSpec(members=3, versions=versions), Tape(seed=None))
+    node, before = support.target(executor, "leads-both"), executor.view()
+    crash = FaultPlan((TimedFault(0, Fault(FaultKind.CRASH, (node,))),))
+    with pytest.raises(Refused, match="NO-ORDER"):
+        scenario.swap_with_faults(executor, lambda view: guarded.remove(view, node), crash)
+    assert all(len(health.live_hosts(executor.view(), database)) == 2 for database in DATABASES)
+
+    executor.label_node(node, *before.label)
+    executor.set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(before.node_ips))
+    executor.resume(CENTRAL)
+    executor.wait(lambda: (pod := executor.view().central_pod(node)) and pod.ready, 300, "the old pod to be Ready")
+    outcome = support.swap(executor, guarded.remove(executor.view(), node))
+    support.assert_end(outcome)
+    scenario.assert_quorum_never_lost(outcome)
 
 
 @pytest.mark.further
