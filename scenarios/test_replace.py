@@ -19,7 +19,7 @@ def test_guarded_replace_keeps_quorum_and_every_write(
     spare = executor.view().nodes[-1].name
     node = support.target(executor, role)
     plan = guarded.replace(executor.view(), node, spare)
-    assert plan.order.startswith("remove first" if role == "dead" else "add the new node first")
+    assert plan.order.startswith("remove first" if role == "dead" else "add first")
     outcome = support.swap(executor, plan)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)

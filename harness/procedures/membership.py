@@ -271,14 +271,14 @@ def _explain_order(view: ClusterView, old: Node | None, new: Node | None, best: 
             if commands and commands[-1].verb is CommandKind.ROLL
             else f"the pod on {old.name} is deleted"
         )
-        summary = f"{'add the new node' if new else 'update the addresses'} first, and kick after {when}"
+        summary = f"{'add' if new else 'update the addresses'} first, and kick after {when}"
         why = (
             f" ({tolerated}, but {voters - 1} would tolerate {reduced_tolerance})"
             if reduced_tolerance < tolerance
             else ""
         )
         return f"{summary}. This keeps all voters during the restarts{why}"
-    summary = f"add the new node first, and kick {old.name} before the other pods restart" if new else "kick first"
+    summary = f"add first, and kick {old.name} before the other pods restart" if new else "kick first"
     if reduced_tolerance < tolerance:
         return f"{summary}. This is the safest order from the cluster's current state"
     return f"{summary}. Keeping the old member would only add restarts, because {tolerated} and so do {voters - 1}"

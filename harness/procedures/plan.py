@@ -76,7 +76,8 @@ class Plan:
     Attributes:
         old: The node that is removed, if any.
         new: The node that is added, if any.
-        order: An explanation of the chosen step order.
+        order: An explanation of the chosen step order. For a guarded replacement, it starts with "add first" or "remove
+            first". Scenarios match these words, so they must not change.
         notes: Information that the operator needs before starting.
         checks: The preflight results for the view that the plan is based on.
     """

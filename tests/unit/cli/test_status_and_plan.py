@@ -188,7 +188,7 @@ def test_release_options_affect_plan_and_status() -> None:
 def test_plan_from_lab_needs_no_assumptions() -> None:
     result = ovnswap("plan", "replace", OLD_NODE, "--with", "kube-ovn-control-plane4", *SIM, "-v")
     assert result.exit_code == 0
-    assert "add the new node first" in result.stdout
+    assert "add first" in result.stdout
     assert "assumed" not in result.output
 
 
