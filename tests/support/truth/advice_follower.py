@@ -62,6 +62,8 @@ ALTERNATIVE_BOUNDARY = re.compile(
     r"| or (?=ovnswap)|\((?=or ovnswap)"
 )
 """Matches the boundary between two alternatives in a piece of advice."""
+START_NODES = re.compile(r"\bstart (?!script)((?:[\w.-]+, )*[\w.-]+ and [\w.-]+|.+?)(?: again|[,;])")
+"""Matches advice to start one node or a list of nodes."""
 NO_COPY_ADVICE = re.compile("bootstrap (?:empty databases|an empty nb)")
 OUTPUT_REQUEST = re.compile(r"add the output (?:of th(?:is|ese) commands? )?to the input")
 """Matches advice that asks for the output of the commands listed below it."""
@@ -249,11 +251,11 @@ class AdviceFollower:
 
     def try_alternative(self, option: str, advice: Advice, depth: int, refused_command: list[str] | None) -> bool:
         """Try one alternative of ``advice``, and return whether the operator acted on it."""
-        if match := re.search(r"\bstart (?!script)(.+?)(?: again|[,;])", option):
+        if match := START_NODES.search(option):
             if machines := self.find_powered_off(match[1]):
                 self.switch_on(machines)
                 return True
-            if not (OVNSWAP_COMMAND.search(option) or "kubectl" in option):
+            if not (OVNSWAP_COMMAND.search(option) or NO_COPY_ADVICE.search(option) or "kubectl" in option):
                 return False
         if NO_COPY_ADVICE.search(option):
             raise Stuck("no-copy", option)
