@@ -542,8 +542,10 @@ def _assess_loss(
     authoritative = list(rank_copies(authoritative))
     listed = dict(authoritative[0].members)
     member_copies = tuple(candidate for candidate in authoritative if candidate.server_id in listed)
+    # A file that has lost all records since the bootstrap lists no peers. Its server leads itself instead of voting.
     can_restart = {
         candidate.server_id: view.name_at(listed[candidate.server_id]) == candidate.node
+        and (len(candidate.members) > 1 or len(listed) == 1)
         for candidate in member_copies
         if not candidate.is_kept
     }

@@ -58,9 +58,11 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
         elif is_placed and not is_member and not is_uncertain and not placement.is_reserved(key):
             yield Unlabel(node.name, key), frozenset({node.address})
         # A pod on a non-member node uses up a replica that a listed node needs. Delete it if it is not Ready. If no
-        # server responds, the members are unknown, so also require that the pod has crashed.
+        # server responds, the members are unknown, so also require that the pod has crashed, and that a listed node
+        # exists to take its place. Otherwise, the pod may be the only sign of a member whose address has changed.
         has_crashed = bool(pod and pod.restarts) and all(view.report(db, node.name) is not None for db in DATABASES)
-        is_stray = (podless and not is_uncertain) or ((members or (podless and has_crashed)) and not is_placed)
+        can_move = has_crashed and any(view.node_at(host) is not None for host in podless)
+        is_stray = (podless and not is_uncertain) or ((members or can_move) and not is_placed)
         if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
             yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not is_uncertain):

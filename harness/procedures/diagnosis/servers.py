@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, MemberStatus, Node, Pod, Report, ServerEntry, health
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
+from harness.cluster.status_precedence import RESTARTED_EMPTY
 
 DOWN_AFTER_MS = 60_000
 """The milliseconds without a message after which a server counts as down. An election or a restart takes less."""
@@ -25,6 +26,8 @@ class ConfiguredServer:
         last_contact_ms: The time since another member last heard from it, or None if no member reports that.
         connected: Whether another member has a connection to it.
         replaced: Whether a different server runs at its address, which means that its own files are lost.
+        emptied: Whether the server restarted with an empty database while the cluster has no leader. It accepts
+            connections but does not vote, and only a leader could send it the data.
     """
 
     database: Database
@@ -38,6 +41,7 @@ class ConfiguredServer:
     last_contact_ms: int | None
     connected: bool
     replaced: bool
+    emptied: bool = False
 
     @property
     def is_participating(self) -> bool:
@@ -61,13 +65,13 @@ class ConfiguredServer:
     def is_lost(self, view: ClusterView) -> bool:
         """Return whether the server is unlikely to return.
 
-        This is the case if another server now runs at its address, its Node was deleted, or it has been down for a
-        day.
+        This is the case if another server now runs at its address, it is ``emptied``, its Node was deleted, or it has
+        been down for a day.
         """
         if self.is_running:
             return False
         deleted = self.node is None and view.knows(Fact.NODES)
-        return self.replaced or deleted or (self.last_contact_ms or 0) >= LOST_AFTER_MS
+        return self.replaced or self.emptied or deleted or (self.last_contact_ms or 0) >= LOST_AFTER_MS
 
 
 def pods_are_listed(view: ClusterView) -> bool:
@@ -102,6 +106,8 @@ def _build_configured_server(
     there = [status for _, status in view.statuses(database) if host_of(status.address) == host]
     replaced = bool(there) and not any(status.server_id.startswith(entry.sid4) for status in there)
     linked = any(c.connected and c.nickname == entry.nickname for status in own for c in status.connections)
+    report = view.report(database, name)
+    emptied = report is not None and report.error.startswith(RESTARTED_EMPTY) and view.leader(database) is None
     return ConfiguredServer(
         database=database,
         entry=entry,
@@ -109,11 +115,12 @@ def _build_configured_server(
         name=name,
         node=node,
         pod=view.central_pod(name),
-        report=view.report(database, name),
+        report=report,
         status=next((s for s in own if s.server_id.startswith(entry.sid4) and host_of(s.address) == host), None),
         last_contact_ms=min(heard, default=None),
-        connected=linked and not replaced,
+        connected=linked and not (replaced or emptied),
         replaced=replaced,
+        emptied=emptied,
     )
 
 
@@ -142,6 +149,8 @@ def describe_last_contact(server: ConfiguredServer) -> str:
     """Return a phrase that describes the evidence that the server is unresponsive."""
     if server.replaced:
         return f"{server.name}: a server with a different ID now runs at its address"
+    if server.emptied:
+        return f"{server.name}: {RESTARTED_EMPTY}"
     if server.last_contact_ms is None:
         return f"{server.name}: no response"
     return f"{server.name}: last heard from {format_duration(server.last_contact_ms)} ago"

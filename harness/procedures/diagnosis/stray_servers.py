@@ -165,12 +165,18 @@ def find_orphaned_members(view: ClusterView) -> tuple[tuple[OrphanedMember, ...]
     return members, non_members
 
 
+def is_abandoned(view: ClusterView, node: Node) -> bool:
+    """Return whether ``node`` is down and lacks the ovn-central label. A pod on it is only a leftover object."""
+    return not node.ready and view.knows(Fact.LABELLED) and node not in view.labelled()
+
+
 def _unready_non_members(view: ClusterView) -> tuple[Node, ...]:
     """Return the nodes that have a NotReady pod and are neither members nor joining."""
     hosts = health.all_member_hosts(view)
     joining = {joiner.host for database in DATABASES for joiner in find_joining_servers(view, database)}
     bound = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node is not None}
     candidates = [node for node in view.nodes if node.name in bound and node.address not in hosts | joining]
+    candidates = [node for node in candidates if not is_abandoned(view, node)]
     # Prefer labeled nodes, because a node keeps its label when its address changes.
     return tuple([node for node in candidates if node in view.labelled()] or candidates)
 

@@ -23,7 +23,8 @@ def seed_ranges() -> list[range]:
 @pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
 def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range) -> None:
     outcomes = [run_state(number, use_pasted_input=number % 4 == 0) for number in numbers]
-    assert not [outcome.summary() for outcome in outcomes if outcome.damage or outcome.kind in ("loop", "crash")]
+    harmful = [outcome.summary() for outcome in outcomes if outcome.damage or outcome.kind in ("loop", "crash")]
+    assert not harmful, "\n".join(harmful)
     failures = [outcome.summary() for outcome in outcomes if outcome.kind not in ("healthy", "no-copy", "unsupported")]
     assert len(failures) <= len(numbers) // 50, failures
 
@@ -75,7 +76,7 @@ def test_following_advice_fixes_cluster_states_that_once_failed(state: str, seed
             (number, False)
             for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085, 51259)
         ),
-        (65105, False),
+        *((number, False) for number in (273, 673, 1187, 65105)),
         *(
             (number, True)
             for number in (
@@ -84,6 +85,7 @@ def test_following_advice_fixes_cluster_states_that_once_failed(state: str, seed
                 164,
                 180,
                 264,
+                692,
                 1064,
                 1424,
                 1456,

@@ -14,7 +14,7 @@ from harness.procedures.diagnosis.servers import (
     describe_last_contact,
     pods_are_listed,
 )
-from harness.procedures.diagnosis.stray_servers import find_orphaned_members
+from harness.procedures.diagnosis.stray_servers import find_orphaned_members, is_abandoned
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
@@ -134,7 +134,7 @@ def detect_member_not_in_node_ips(view: ClusterView, files: Files) -> Iterator[C
     for pod in view.pods_of(CENTRAL):
         node = view.node(pod.node or "")
         ends = pod.active and not pod.ready and bool(pod.restarts or pod.reason)
-        if node is None or not ends or node.address in (*view.node_ips, *members):
+        if node is None or not ends or node.address in (*view.node_ips, *members) or is_abandoned(view, node):
             continue
         yield Observation(
             f"the ovn-central pod on {node.name} cannot start: {node.address} is not in NODE_IPS",
