@@ -43,7 +43,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
-from harness.procedures.diagnosis.servers import format_duration, pods_are_listed
+from harness.procedures.diagnosis.servers import configured_servers, format_duration, pods_are_listed
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.membership import build_client_updates, find_restartable_pods
@@ -542,10 +542,10 @@ def _assess_loss(
     authoritative = list(rank_copies(authoritative))
     listed = dict(authoritative[0].members)
     member_copies = tuple(candidate for candidate in authoritative if candidate.server_id in listed)
-    # A file that has lost all records since the bootstrap lists no peers. Its server leads itself instead of voting.
+    emptied = {server.name for server in configured_servers(view, database) if server.emptied}
     can_restart = {
         candidate.server_id: view.name_at(listed[candidate.server_id]) == candidate.node
-        and (len(candidate.members) > 1 or len(listed) == 1)
+        and candidate.node not in emptied
         for candidate in member_copies
         if not candidate.is_kept
     }
