@@ -177,6 +177,20 @@ ADD_PLAYBOOK = """\
     - command: "{{ k }} set env deployment/ovn-central NODE_IPS={{ ips }}"
     - command: "{{ k }} rollout status deployment/ovn-central"
 """
+# The ovn-northd of an outdated pod cannot reach the new node, so that node must not lead nb during the rollout. Lint
+# cannot parse this loop, so the mistakes are injected into the playbook above, where lint finds their exact lines.
+ADD_PLAYBOOK_WITHOUT_STALL = (
+    "".join(ADD_PLAYBOOK.splitlines(keepends=True)[:-1])
+    + """\
+    - shell: |
+        for attempt in $(seq 60); do
+          {{ k }} rollout status deployment/ovn-central --timeout=3s && exit
+          pod=$({{ k }} get pod -l app=ovn-central --field-selector spec.nodeName=kube-ovn-control-plane4 -o name)
+          {{ k }} exec $pod -- ovn-appctl -t /var/run/ovn/ovnnb_db.ctl cluster/failure-test transfer-leadership
+        done
+        exit 1
+"""
+)
 PROGRAM_PAIRS = {
     "Makefile": ProgramPair(MAKEFILE_RESTART, "delete $$pod", "delete $(PODS)", 5),
     "restart.sh": ProgramPair(SHELL_RESTART, "nodeName=$node", "nodeName!=$node", 6, arguments=("--", *NODES[:3])),
@@ -196,7 +210,8 @@ PROGRAM_PAIRS = {
 def test_gate_passes_correct_program_and_locates_injected_mistake(tmp_path: Path, name: str, is_correct: bool) -> None:
     pair = PROGRAM_PAIRS[name]
     assert pair.text.count(pair.old) == 1
-    path = write(tmp_path, name, pair.text if is_correct else pair.text.replace(pair.old, pair.new))
+    correct = ADD_PLAYBOOK_WITHOUT_STALL if pair.text == ADD_PLAYBOOK else pair.text
+    path = write(tmp_path, name, correct if is_correct else pair.text.replace(pair.old, pair.new))
     if name.endswith(".yml") and not has_ansible_kubernetes_collection():
         pytest.skip("Ansible with kubernetes.core is not installed")
     result = ovnswap(
