@@ -27,7 +27,7 @@ from hypothesis import assume, example, given, note
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, ClusterView, Fault, FaultKind, Plan, Tape, scenario
-from harness.cluster import CENTRAL, DATABASES, Versions, health
+from harness.cluster import DATABASES, Versions, health
 from harness.cluster.faults import FaultPlan, TimedFault
 from harness.errors import Refused
 from harness.executor import LabExecutor
@@ -123,10 +123,18 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
         running_nodes = [node.name for node in view.nodes if node.ready]
         node, step = running_nodes[fault.node % len(running_nodes)], fault.step % len(plan.steps)
         note(f"{fault.kind} of {node}, {fault.delay} s into step {step + 1}: {plan.steps[step].title}")
-        # If the fault stops the procedure, it is resumed and must eventually finish.
-        outcome = scenario.swap_with_faults(
-            cluster, create_plan, fault.on(node), from_step=step + 1, own=[ProcedureKeepsQuorum]
-        )
+        # If the fault stops the procedure, it is resumed and must eventually finish, with one exception.
+        try:
+            outcome = scenario.swap_with_faults(
+                cluster, create_plan, fault.on(node), from_step=step + 1, own=[ProcedureKeepsQuorum]
+            )
+        except Refused:
+            # Kubernetes deletes NotReady pods first. If a pod fails just as another one is about to be deleted, its
+            # member is left without a pod, and the operator has to restore it. Quorum must survive even that.
+            view = cluster.view()
+            assert all(view.leader(database) is not None for database in DATABASES)
+            assume(all(view.central_pod(view.name_at(host)) for host in health.all_member_hosts(view)))
+            raise
 
     # Besides ProcedureKeepsQuorum, this checks the built-in properties. The main ones are:
     # * Raft's safety properties hold, and every acknowledged write is on every member.
@@ -136,21 +144,13 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
     return len(outcome.end.expected)
 
 
-def was_pod_deleted_early(view: ClusterView, old_node: str) -> bool:
-    """Return whether the old node's pod is gone although another member has not been restarted yet.
-
-    Kubernetes deletes NotReady pods first, so this happens if that pod fails just as the rollout is resumed.
-    """
-    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
-    return all(pod.node != old_node for pod in pods) and any(len(pod.env["NODE_IPS"].split(",")) == 3 for pod in pods)
-
-
 # -- The guarded procedures -------------------------------------------------------------------------------------------
 
 
 @given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
 @example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
 @example(members=3, role="leads-both", install="v1.12", schedule=None, fault=NodeFault("crash", 0, 0, 0))
+@example(members=4, role="leads-neither", install="v1.13", schedule=None, fault=NodeFault("partition", 1, 0, 0))
 def test_remove_is_quorum_safe(
     ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:
@@ -158,12 +158,7 @@ def test_remove_is_quorum_safe(
     assume(role != "dead" or fault is None or members == 5)  # Smaller clusters do not tolerate a second failure.
     with ovn.closing(replace(INSTALLATIONS[install], members=members, spares=1), Tape(seed=schedule)) as cluster:
         old_node = scenario.target(cluster, role)
-        try:
-            assert check_procedure(cluster, lambda view: guarded.remove(view, old_node), fault) == members - 1
-        except Refused:
-            # This refusal is correct, and test_remove.py covers it: the old member is now dead, as in the case above.
-            assume(not (members == 3 and fault is not None and was_pod_deleted_early(cluster.view(), old_node)))
-            raise
+        assert check_procedure(cluster, lambda view: guarded.remove(view, old_node), fault) == members - 1
 
 
 @given(members=st.integers(2, 4), first_leads=st.booleans(), install=installations, schedule=schedules, fault=faults)
