@@ -492,6 +492,13 @@ class RollNextPod(Step):
                 return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
         return None
 
+    def _is_kept_pod_lost(self, view: ClusterView) -> bool:
+        """Return whether the old node's pod was deleted too early, so that the new pod has no node to run on."""
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        occupied = {pod.node for pod in pods}
+        is_early = bool(self.last) and not self.leaver and self.last not in occupied
+        return is_early and None in occupied and all(node.name in occupied for node in view.labelled())
+
     def _check_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
         """Return a problem if ``victim``, which the rollout may delete next, must not be deleted now."""
         early = victim.node == self.last and self.number != self.total
@@ -608,6 +615,12 @@ class RollNextPod(Step):
         """
         if problem := self._check_placement(view):
             raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
+        if self._is_kept_pod_lost(view):
+            raise StepFailed(
+                f"the pod on {self.last} was deleted before the others",
+                why="its replacement cannot be scheduled, so this step cannot finish",
+                todo="rerun this command to plan the remaining steps from the current state",
+            )
         if self.apart:
             KeepTogether(*self.apart).tend(executor, view)
 
@@ -641,7 +654,8 @@ class ScaleIn(Scale):
     """Scale down after verifying that the deleted pod would not be that of a live member.
 
     During a rollout, Kubernetes shrinks the larger ReplicaSet. If that ReplicaSet has only healthy pods, the step is
-    blocked, because it would stop the wrong server.
+    blocked, because it would stop the wrong server. The step also waits while a remaining member's pod is NotReady,
+    because Kubernetes could delete that pod instead of the old node's.
     """
 
     done = "{0.workload} is scaled to {0.replicas}, and every member still has its pod"
@@ -663,14 +677,29 @@ class ScaleIn(Scale):
         if (workload := view.workload(self.workload)) is None:
             return Problem(f"deployment/{self.workload} not found", fatal=True)
         live = {host for database in DATABASES for host in health.live_hosts(view, database)}
-        for pod in rollout_order.scale_in_victims(view, workload) if self.replicas < workload.replicas else ():
+        victims = rollout_order.scale_in_victims(view, workload) if self.replicas < workload.replicas else ()
+        for pod in victims:
             if pod.address in live:
                 return Problem(
                     f"scaling would delete pod {pod.name} on {pod.node}",
                     why="its server is a live member",
                     todo="do not scale the Deployment manually",
                 )
-        return None
+        # An unscheduled pod is always deleted first.
+        return self._check_remaining_pods(view) if any(pod.node is not None for pod in victims) else None
+
+    def _check_remaining_pods(self, view: ClusterView) -> Problem | None:
+        """Return a problem if the NotReady pod of a remaining member could be deleted instead of a surplus pod."""
+        remaining = {node.address for node in view.labelled()} & {*view.node_ips} & health.all_member_hosts(view)
+        pods = [pod for pod in view.pods_of(self.workload) if pod.active]
+        at_risk = [pod for pod in pods if pod.address in remaining and not pod.ready]
+        if not at_risk or all(pod.address in remaining for pod in pods):
+            return None
+        return Problem(
+            f"scaling could delete pod {at_risk[0].name} on {at_risk[0].node}, because it is not Ready",
+            why="its node remains a member, and would be left without a pod",
+            todo="wait until that pod is Ready, then rerun this command",
+        )
 
     def pending(self, view: ClusterView) -> str | None:
         """Return None once the extra pod is deleted, or else a description of the wait.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
@@ -363,6 +364,14 @@ def test_scale_in_step_deletes_pending_or_dead_pod_but_never_live_member() -> No
     assert blocking_problem(scale, with_pending_pod) == ""
 
 
+def test_scale_in_step_waits_while_pod_of_remaining_member_is_not_ready() -> None:
+    cluster = remove_third_member(healthy(4).crash(C), pod=True).label(C, None)
+    assert blocking_problem(ScaleIn("ovn-central", 3), cluster) == ""
+    problem = ScaleIn("ovn-central", 3).blocked(cluster.crash(D).view())
+    assert mentions(problem.seen, cluster.pod_on(D).name)
+    assert not problem.fatal
+
+
 def rolled_too_early() -> Cluster:
     """Return a cluster in which D has replaced C, but C's pod was rolled first and its successor is Pending."""
     addresses = (*AFTER, "172.18.0.6")
@@ -647,6 +656,14 @@ def test_rollout_step_fails_if_node_label_changes_during_run(node: str, label: s
     assert problem.todo.startswith(f"kubectl label node {node} {LABEL[0]}{'-' if label else '=' + LABEL[1]}, then")
     with pytest.raises(StepFailed, match="the label"):
         RollNextPod(1, 3).tend(StubExecutor(cluster), cluster.view())
+
+
+@pytest.mark.parametrize(("deleted", "fails"), [(C, True), (A, False)], ids=["old-node", "remaining-member"])
+def test_rollout_step_fails_immediately_only_if_pod_of_old_node_was_deleted_early(deleted: str, fails: bool) -> None:
+    cluster = healthy(3).rollout_halfway(AFTER, (deleted,)).label(C, None).crash(deleted)
+    cluster.put_pod(cluster.pod_on(deleted).name, node=None, address=None, phase="Pending")
+    with pytest.raises(StepFailed, match=C) if fails else nullcontext():
+        RollNextPod(1, 3, last=C).tend(StubExecutor(cluster), cluster.view())
 
 
 def test_rollout_step_is_blocked_if_pod_of_old_node_would_be_deleted_early() -> None:
