@@ -29,11 +29,11 @@ from hypothesis import strategies as st
 from harness import ClusterSpec, ClusterView, Fault, FaultKind, Plan, Tape, scenario
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.faults import FaultPlan, TimedFault
-from harness.errors import Refused
 from harness.executor import LabExecutor
 from harness.invariants import Invariant
 from harness.lab import Lab
 from harness.procedures import documented, guarded
+from harness.procedures.diagnosis.node_lists import reconcile_steps
 
 pytestmark = pytest.mark.ovn(backends=["sim"])  # Only the simulator can control the schedule.
 
@@ -110,6 +110,18 @@ class ProcedureKeepsQuorum(Invariant):
                 self.report_violation(f"{database}: only {len(available)} of {len(voters)} voters are available")
 
 
+def restore_missing_pods(cluster: LabExecutor, view: ClusterView) -> None:
+    """Run the commands that a refused plan suggests if a member on a running node has no pod.
+
+    Kubernetes deletes NotReady pods first. If a pod fails just as another one is about to be deleted, its member is
+    left without a pod. No procedure can prevent that race, and the operator has to restore the pod before resuming.
+    """
+    members = health.all_member_hosts(view)
+    if any(node.ready and node.address in members and view.central_pod(node.name) is None for node in view.nodes):
+        for step, _ in reconcile_steps(view):
+            step.act(cluster, view)
+
+
 def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], Plan], fault: NodeFault | None) -> int:
     """Run a procedure, assert that it was safe, and return the number of members at the end."""
     view = cluster.view()
@@ -123,18 +135,17 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
         running_nodes = [node.name for node in view.nodes if node.ready]
         node, step = running_nodes[fault.node % len(running_nodes)], fault.step % len(plan.steps)
         note(f"{fault.kind} of {node}, {fault.delay} s into step {step + 1}: {plan.steps[step].title}")
-        # If the fault stops the procedure, it is resumed and must eventually finish, with one exception.
-        try:
-            outcome = scenario.swap_with_faults(
-                cluster, create_plan, fault.on(node), from_step=step + 1, own=[ProcedureKeepsQuorum]
-            )
-        except Refused:
-            # Kubernetes deletes NotReady pods first. If a pod fails just as another one is about to be deleted, its
-            # member is left without a pod, and the operator has to restore it. Quorum must survive even that.
-            view = cluster.view()
-            assert all(view.leader(database) is not None for database in DATABASES)
-            assume(all(view.central_pod(view.name_at(host)) for host in health.all_member_hosts(view)))
-            raise
+
+        def plan_or_follow_advice(current: ClusterView) -> Plan:
+            remaining = create_plan(current)
+            if remaining.refusals:
+                restore_missing_pods(cluster, current)
+            return remaining
+
+        # If the fault stops the procedure, it is resumed and must eventually finish.
+        outcome = scenario.swap_with_faults(
+            cluster, plan_or_follow_advice, fault.on(node), from_step=step + 1, own=[ProcedureKeepsQuorum]
+        )
 
     # Besides ProcedureKeepsQuorum, this checks the built-in properties. The main ones are:
     # * Raft's safety properties hold, and every acknowledged write is on every member.
@@ -150,7 +161,7 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
 @given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
 @example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
 @example(members=3, role="leads-both", install="v1.12", schedule=None, fault=NodeFault("crash", 0, 0, 0))
-@example(members=4, role="leads-neither", install="v1.13", schedule=None, fault=NodeFault("partition", 1, 0, 0))
+@example(members=4, role="leads-neither", install="v1.13", schedule=None, fault=NodeFault("crash", 1, 9, 0))
 def test_remove_is_quorum_safe(
     ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:
