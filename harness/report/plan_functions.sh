@@ -623,15 +623,18 @@ kick() (
 )
 
 # scale_in_blocker REPLICAS: print a reason to wait if scaling down would delete
-# a Ready pod. Kubernetes shrinks the largest ReplicaSet.
+# a Ready pod, or could delete the NotReady pod of a remaining member.
+# Kubernetes shrinks the largest ReplicaSet, and deletes unscheduled pods first.
 scale_in_blocker() (
   rows=$(pods) || query_failed "$rows"
   echo "$rows" | awk -F'|' -v n="$1" '
     $7 == "" { all++; size[$8]++; idle[$8] += $5 != "True" }
+    $7 == "" { ready += $5 == "True"; unscheduled += $2 == "" }
     END {
       for (set in size) if (size[set] > most) most = size[set]
       for (set in size) if (size[set] == most && idle[set] < all - n)
         { print "scaling down would delete a Ready pod"; exit }
+      if (ready < n && !unscheduled) print "only " ready " pods are Ready"
     }'
 )
 # scale_in REPLICAS: scale down as soon as that deletes no Ready pod.

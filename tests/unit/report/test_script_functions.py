@@ -181,6 +181,22 @@ transfer_leadership() {{ echo "transfer $*"; }}"""
     assert ("transfer nb node3" in done.stdout) is transfers
 
 
+@pytest.mark.parametrize(
+    ("second", "third", "waits"),
+    [
+        pytest.param("node2|10.0.0.2|Running|True", "node3|10.0.0.3|Running|True", True, id="all-ready"),
+        pytest.param("node2|10.0.0.2|Running|True", "node3|10.0.0.3|Running|False", False, id="one-not-ready"),
+        pytest.param("node2|10.0.0.2|Running|False", "node3|10.0.0.3|Running|False", True, id="two-not-ready"),
+        pytest.param("node2|10.0.0.2|Running|False", "||Pending|", False, id="one-unscheduled"),
+    ],
+)
+def test_script_scales_down_only_if_deleted_pod_is_certain(second: str, third: str, waits: bool) -> None:
+    rows = f"'{pod_row(1, NEW_LIST)}' 'pod2|{second}|||{NEW_LIST}' 'pod3|{third}|||{NEW_LIST}'"
+    text = f"{required_functions(['scale_in 2'])}\npods() {{ printf '%s\\n' {rows}; }}\nscale_in_blocker 2"
+    done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60)
+    assert bool(done.stdout) is waits
+
+
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
     functions = resources.files("harness.report").joinpath("plan_functions.sh").read_text(encoding="utf-8")
     env = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "PS1": "", "PS2": ""}
