@@ -10,7 +10,7 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate sim ovsdb other-ovs libraries api-servers install one-file lowest kind)
+NIGHTLY_PARTS=(lint compiled gate sim ovsdb other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
 OWN_PARTS="needs_compiled or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
@@ -213,6 +213,18 @@ nightly_kind() {
     LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios
     LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios
   fi
+}
+
+nightly_kind_cli() {
+  local OVN_KIND=${OVN_KIND:-auto} readdress=tests/integration/kind/test_readdress.py
+  local -x KIND_BUDGET=${KIND_BUDGET:-18000}
+  on_kind kind-cli tests/integration/kind --ignore $readdress "${seed_options[@]}"
+  LAB_CONTROL_PLANES=1 on_kind kind-readdress $readdress # Only a worker node can change its address.
+}
+
+nightly_kind_conformance() {
+  local OVN_KIND=${OVN_KIND:-auto}
+  on_kind kind-conformance tests/integration/conformance/test_kubernetes.py
 }
 
 nightly() { # nightly [PART...]

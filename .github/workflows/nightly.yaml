@@ -50,7 +50,7 @@ jobs:
         with: {name: search, path: out}
   kind:
     runs-on: ubuntu-24.04 # This image has Docker, kind and kubectl.
-    timeout-minutes: 180
+    timeout-minutes: 350
     env: {LAB_INSTALL: lab}
     steps:
       - uses: actions/checkout@v7
