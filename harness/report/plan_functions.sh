@@ -634,7 +634,7 @@ scale_in_blocker() (
       for (set in size) if (size[set] > most) most = size[set]
       for (set in size) if (size[set] == most && idle[set] < all - n)
         { print "scaling down would delete a Ready pod"; exit }
-      if (ready < n && !unscheduled) print "only " ready " pods are Ready"
+      if (ready < n && unscheduled == 0) print "too few pods are Ready"
     }'
 )
 # scale_in REPLICAS: scale down as soon as that deletes no Ready pod.
