@@ -9,17 +9,19 @@ import pytest
 
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kind.executor import KindExecutor
+from tests.support.kind.installation import SPEC, is_settled
 from tests.support.kind.operators import Operator
 from tests.support.kind.outcomes import Client
 from tests.support.kind.restricted_users import Users
 
-SPEC = ClusterSpec(members=3, spares=1)
-
 
 @pytest.fixture
-def fresh_lab(ovn: Callable[[ClusterSpec], KindExecutor]) -> KindExecutor:
-    """Return a new cluster with three members and a spare. It is unlocked, so that commands can change it."""
-    lab = ovn(SPEC)
+def fresh_lab(ovn: Callable[[ClusterSpec], KindExecutor], request: pytest.FixtureRequest) -> KindExecutor:
+    """Return a new cluster that is unlocked, so that commands can change it.
+
+    It has three members and a spare, unless the test passes another spec as an indirect parameter.
+    """
+    lab = ovn(getattr(request, "param", SPEC))
     lab.release_lock()
     return lab
 
@@ -37,14 +39,6 @@ def shared_lab(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Kin
         yield lab
     finally:
         lab.close()
-
-
-def is_settled(lab: KindExecutor) -> bool:
-    """Return whether no pod is terminating and every workload has its desired number of Ready, updated pods."""
-    view = lab.view()
-    counts = [(w.updated if w.strategy == "RollingUpdate" else w.current, w.ready, w.current) for w in view.workloads]
-    desired = [(w.replicas,) * 3 for w in view.workloads]
-    return not any(pod.terminating for pod in view.pods) and counts == desired
 
 
 @pytest.fixture

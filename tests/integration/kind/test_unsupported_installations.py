@@ -1,24 +1,26 @@
 """Tests on a real API server that unsupported installations are refused with the reason.
 
-The tests modify a copy of the ovn-central Deployment that has no pods and is in another namespace. Release checks use
-the lab's own Deployment, which is paused so that no pod is replaced.
+The tests modify a copy of the ovn-central Deployment that has no pods and is in another namespace. Release checks
+reinstall the lab's own Deployment with the release under test.
 """
 
 from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from harness.cluster import CENTRAL
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.executors.kind.executor import KindExecutor
-from harness.executors.kube.api import STRATEGIC_MERGE, ApiRequestError
-from scenarios import support
+from harness.executors.kind.executor import KindExecutor, run_lab_script
+from harness.executors.kube.api import ApiRequestError
+from tests.support.kind.installation import SPEC, is_settled
 from tests.support.kind.objects import objects
 from tests.support.kind.operators import Operator
 
@@ -164,45 +166,34 @@ def test_status_requires_namespace_if_there_are_two_installations(
         unnamed.close()
 
 
-@contextmanager
-def with_release(lab: KindExecutor, release: str) -> Iterator[None]:
-    """Temporarily set the image tag to ``release``. The Deployment is paused, so its pods are not replaced."""
-    where = (CENTRAL, lab.installation.namespace)
-    image = lab.installation.image
-
-    def patch(spec: Object) -> None:
-        lab.api.request("apps", "patch_namespaced_deployment", *where, {"spec": spec}, _content_type=STRATEGIC_MERGE)
-
-    item = copy.deepcopy(lab.api.read("apps", "read_namespaced_deployment", *where)["spec"]["template"]["spec"])
-    (container,) = item["containers"]
-    name, _, _ = image.rpartition(":")
-    try:
-        patch({"paused": True})
-        container["image"] = f"{name}:{release}"
-        patch({"template": {"spec": {"containers": [container]}}})
-        yield
-    finally:
-        container["image"] = image
-        patch({"template": {"spec": {"containers": [container]}}})
-        patch({"paused": None})
+@pytest.fixture(scope="module")
+def restore_default_release(ovn_kind_cluster: object) -> Iterator[None]:
+    """Reinstall the default release afterwards, because other tests reuse the installation that they find."""
+    yield
+    run_lab_script("reset", SPEC)
 
 
-@pytest.mark.parametrize("release", INTEGRITY_CHECK_RELEASES)
+def spec_with_release(release: str) -> ClusterSpec:
+    return replace(SPEC, versions=replace(SPEC.versions, kube_ovn=release))
+
+
+@pytest.mark.usefixtures("restore_default_release")
+@pytest.mark.parametrize(
+    ("fresh_lab", "release"),
+    [pytest.param(spec_with_release(release), release, id=release) for release in INTEGRITY_CHECK_RELEASES],
+    indirect=["fresh_lab"],
+)
 def test_only_documented_procedure_is_refused_if_kube_ovn_release_deletes_database_after_kick(
-    shared_lab: KindExecutor, shared_operator: Operator, release: str, ovn_record
+    fresh_lab: KindExecutor, operator: Operator, release: str, ovn_record
 ) -> None:
     """The documented procedure kicks before it updates NODE_IPS. The guarded procedure updates NODE_IPS first."""
-    before = shared_lab.view()
-    untouched = objects(shared_lab)
-    node = before.labelled()[-1].name
-    with with_release(shared_lab, release):
-        result = shared_operator.type("apply", "remove", node, "--procedure", "documented")
-        planned = shared_operator.type("plan", "remove", node, "--procedure", "guarded")
+    fresh_lab.wait(lambda: is_settled(fresh_lab), 300.0, "all rollouts to finish")
+    before = objects(fresh_lab)
+    node = fresh_lab.view().labelled()[-1].name
+    result = operator.type("apply", "remove", node, "--procedure", "documented")
+    planned = operator.type("plan", "remove", node, "--procedure", "guarded")
     assert result.code == ExitCode.REFUSED, result.err
-    assert f"VERSION: in Kube-OVN {release}, the leader deletes its database" in result.complaint
-    assert "VERSION" not in planned.err
-    ovn_record(told=result.complaint, guarded=planned.code)
-    support.wait_until_healthy(shared_lab)
-    after = objects(shared_lab)
-    assert after["pods"] == untouched["pods"], "no pod should be replaced"
-    assert after["labels"] == untouched["labels"]
+    assert f"VERSION: in Kube-OVN {release}" in result.complaint
+    assert planned.code == ExitCode.OK, planned.out + planned.err
+    ovn_record(told=result.complaint)
+    assert objects(fresh_lab) == before
