@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import select
 import shutil
 import signal
 import subprocess
@@ -167,15 +168,17 @@ def test_script_skips_and_deletes_lab_if_tests_time_out(checkout: Checkout) -> N
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM])
 def test_signal_interrupts_lab_creation_and_cleans_up(checkout: Checkout, sent: signal.Signals) -> None:
     """The signal goes to the whole process group, as it does from a terminal."""
-    checkout.stub_lab("touch begun; sleep 600 & echo $! >child; wait")
+    checkout.stub_lab("touch begun; sleep 600 & echo $! >pid; mv pid child; wait")
     with checkout.start() as process:
         checkout.wait_for("child")
+        child = os.pidfd_open(int((checkout.at / "child").read_text(encoding="utf-8")))
         os.killpg(process.pid, sent)
         process.communicate(timeout=60)
+    exited, _, _ = select.select([child], [], [], 60)  # A process closes its pipes before it has finished exiting.
+    os.close(child)
+    assert exited
     assert process.returncode == 130
     assert checkout.log == ["lab down", "lab up", "lab down"]
-    child = int((checkout.at / "child").read_text(encoding="utf-8"))
-    assert not Path(f"/proc/{child}").exists() or "Z" in Path(f"/proc/{child}/stat").read_text().split()[2]
 
 
 def test_second_run_skips_if_cluster_is_in_use(checkout: Checkout) -> None:
