@@ -128,7 +128,7 @@ on_kind() { # on_kind [REPORT TEST...]
   printf '== %s\n' "$name"
   KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "$REPORTS/${1:-kind}" "${@:2}" || status=$?
   if [ $status = 75 ] && [ "$OVN_KIND" != 1 ] && ! is_required kind; then
-    not_run "$name" "Docker is not available"
+    not_run "$name" "the SKIPPED line above gives the reason"
   elif [ $status != 0 ]; then
     failed+=("$name")
   fi
@@ -234,6 +234,7 @@ nightly() { # nightly [PART...]
   done
   SEED=${SEED:-$((RANDOM * 32768 + RANDOM))}
   [[ $SEED =~ ^[0-9]+$ ]] || usage_error "invalid SEED $SEED -> use the number that the earlier run printed"
+  export KIND_STRICT=1 # A test that hangs on kind must fail the run, and not count as omitted.
   export OVN_SAMPLE=all OVN_PROFILE=${OVN_PROFILE:-ovn-random}
   seed_options=(--hypothesis-seed "$SEED" --ovn-seed "$SEED")
   echo "seed: $SEED"

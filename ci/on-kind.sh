@@ -11,6 +11,7 @@
 # and twice as long on a very busy machine.
 #
 # If the tests cannot run here or the time limit expires, the script prints the reason and exits with code 75.
+# With KIND_STRICT=1, only a machine without Docker gives code 75, and the other reasons give code 1.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -32,6 +33,11 @@ export LAB_DIR=${LAB_DIR:-$PWD/.make/lab/$LAB_NAME}
 running=''
 
 skip() { echo "SKIPPED: scenarios on kind: $1" && exit $SKIP_EXIT_CODE; }
+
+give_up() { # give_up REASON: Docker is available, but the tests did not finish
+  [ "${KIND_STRICT:-0}" = 1 ] || skip "$1"
+  echo "FAILED: scenarios on kind: $1" && exit 1
+}
 
 can_use_docker() {
   timeout 30 docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && [ -n "${LAB_KUBERNETES-newest}" ] && command -v micromamba >/dev/null; }
@@ -67,22 +73,22 @@ down() {
   timeout 300 ci/lab.sh down >/dev/null 2>&1 8>&- || echo "ci/lab.sh down failed -> check docker ps for leftover containers" >&2
 }
 
-[ "$BUDGET" -gt 0 ] || skip "the earlier stages used up the time limit"
+[ "$BUDGET" -gt 0 ] || give_up "the earlier stages used up the time limit"
 can_use_docker || skip "Docker is not available and cannot be started here"
 exec 8>"${TMPDIR:-/tmp}/$LAB_NAME.lock"
-flock -n 8 || skip "another run is using the cluster $LAB_NAME -> set LAB_NAME to a different name"
+flock -n 8 || give_up "another run is using the cluster $LAB_NAME -> set LAB_NAME to a different name"
 trap 'exit 130' INT TERM HUP
 trap down EXIT
 status=0
 create_venv || status=$?
-[ $status != 124 ] || skip "the kind extra was not installed within $BUDGET s"
-[ $status = 0 ] || skip "pip failed to install the kind extra"
+[ $status != 124 ] || give_up "the kind extra was not installed within $BUDGET s"
+[ $status = 0 ] || give_up "pip failed to install the kind extra"
 timeout 300 ci/lab.sh down >/dev/null 2>&1 8>&- || true # Remove anything that a killed run left behind.
 run_with_deadline ci/lab.sh up || status=$?
-[ $status != 124 ] || skip "the lab was not ready within $BUDGET s"
-[ $status = 0 ] || skip "failed to create the lab"
+[ $status != 124 ] || give_up "the lab was not ready within $BUDGET s"
+[ $status = 0 ] || give_up "failed to create the lab"
 # Stop at the first failure, because all tests share the cluster, and a later timeout would hide the failure as a skip.
 run_with_deadline $VENV/bin/python -m pytest -q -x --durations 10 --ovn-backend kind --ovn-require-backend kind \
   --keep-cluster --ovn-report "$REPORT" --junitxml "$REPORT/junit.xml" "${TESTS[@]}" || status=$?
-[ $status != 124 ] || skip "the tests did not finish within $BUDGET s, including the time to create the lab"
+[ $status != 124 ] || give_up "the tests did not finish within $BUDGET s, including the time to create the lab"
 exit $status

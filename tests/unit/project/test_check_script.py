@@ -161,6 +161,15 @@ def test_requested_nightly_job_fails_if_it_cannot_run(checkout: Path) -> None:
     assert run(checkout, "ci/check.sh nightly kind", OVN_KIND="ready")[0] == 1
 
 
+@pytest.mark.parametrize(("target", "expected"), [("test-all", 0), ("nightly", 1)])
+def test_unfinished_kind_stage_fails_only_nightly_run(checkout: Path, target: str, expected: int) -> None:
+    (checkout / "ci" / "on-kind.sh").write_text(
+        '#!/bin/bash\n[ "$KIND_STRICT" = 1 ] || exit 75\nexit 1\n', encoding="utf-8"
+    )
+    status, output = run(checkout, f"ci/check.sh {target}", OVN_KIND="auto")
+    assert (status, "NOT RUN: scenarios on kind" in output) == (expected, not expected)
+
+
 @pytest.mark.parametrize(("part", "seed"), [("unknown", "1"), ("sim", "x")])
 def test_invalid_part_or_seed_is_usage_error(checkout: Path, part: str, seed: str) -> None:
     assert run(checkout, f"ci/check.sh nightly {part}", SEED=seed)[0] == 2

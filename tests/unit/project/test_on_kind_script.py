@@ -165,6 +165,26 @@ def test_script_skips_and_deletes_lab_if_tests_time_out(checkout: Checkout) -> N
     assert checkout.log == ["lab down", "lab up", "tests", "lab down"]
 
 
+@pytest.mark.parametrize(
+    ("docker", "lab", "tests", "expected"),
+    [
+        ("exit 1", "true", "exit 0", SKIP_EXIT_CODE),
+        ("exit 0", "exit 1", "exit 0", 1),
+        ("exit 0", "true", "exit 124", 1),
+    ],
+    ids=["no-docker", "no-lab", "timeout"],
+)
+def test_strict_mode_skips_only_if_docker_is_unavailable(
+    checkout: Checkout, docker: str, lab: str, tests: str, expected: int
+) -> None:
+    checkout.write_script("bin/docker", docker)
+    checkout.stub_lab(lab)
+    checkout.stub_pytest(tests)
+    with checkout.start(KIND_STRICT="1") as process:
+        process.communicate(timeout=120)
+    assert process.returncode == expected
+
+
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM])
 def test_signal_interrupts_lab_creation_and_cleans_up(checkout: Checkout, sent: signal.Signals) -> None:
     """The signal goes to the whole process group, as it does from a terminal."""
