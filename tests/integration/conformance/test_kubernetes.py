@@ -7,14 +7,15 @@ to write a new recording to ``DIR/recorded.json``.
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import json
 from collections.abc import Iterator
 from typing import Any
+from unittest import mock
 
 import pytest
 
+from fake_kube.deployment import age_bucket
 from harness.cluster.spec import ClusterSpec
 from harness.pytest_plugin import OPTIONS_KEY
 from tests.support.conformance.kube import (
@@ -29,6 +30,7 @@ RECORDED: dict[str, Any] = json.loads((RECORDINGS_DIR / "kubernetes.json").read_
 VERSION = (1, 20)
 """The Kubernetes version of the recorded cluster."""
 SEEDS = range(5)
+SHIFTS = 100
 SERIALS = itertools.count()
 
 
@@ -44,11 +46,37 @@ def simulate(name: str, seed: int, version: tuple[int, int] = VERSION) -> Any:
         backend.close()
 
 
+def simulate_possible_results(name: str, version: tuple[int, int]) -> list[Any]:
+    """Return the distinct results that a real cluster may have, whose timing differs from the simulator's.
+
+    Since 1.22, scale-down picks randomly among pods whose ages lie between the same powers of two. Each run shifts
+    these boundaries, so two pods are tied in some runs unless one is at least twice as old as the other.
+    """
+    results = []
+    for seed in range(SHIFTS):
+
+        def shifted_bucket(now: float, then: float | None, shift: float = seed / SHIFTS) -> float:
+            return age_bucket(now + (now - (then or 0.0)) * shift, then)
+
+        with mock.patch("fake_kube.deployment.age_bucket", shifted_bucket):
+            result = simulate(name, seed, version)
+        if result not in results:
+            results.append(result)
+    return results
+
+
 @pytest.mark.parametrize("name", CASES)
 def test_simulator_matches_recording_of_kind_cluster(name: str) -> None:
     assert name in RECORDED["cases"], "this case has no recording"
     for seed in SEEDS:
         assert simulate(name, seed) == RECORDED["cases"][name], f"seed {seed}"
+
+
+@pytest.mark.parametrize(("version", "orders"), [((1, 20), {"ACB"}), ((1, 34), {"ACB", "ABC"})])
+def test_only_pods_of_similar_age_can_be_deleted_in_either_order(version: tuple[int, int], orders: set[str]) -> None:
+    """A kind cluster with Kubernetes 1.34 deleted the pods in the order ABC."""
+    results = simulate_possible_results("a_rollout_takes_one_after_the_other_the_most_recently_ready_first", version)
+    assert {result["deleted"] for result in results} == orders
 
 
 def test_recording_has_only_known_cases_and_expected_version() -> None:
@@ -85,16 +113,7 @@ def test_kind_cluster_matches_simulator(
         backend.close()
     ovn_record(seen=observed, seconds=backend.now())
     record(request, name, observed, lab.view().versions.kubernetes)
-    assert observed in simulated_results(name, lab.view().versions.kubernetes)
-
-
-def simulated_results(name: str, version: tuple[int, int]) -> list[Any]:
-    """Return the simulator's result for each seed. Since 1.22, scale-down picks randomly among pods of similar age."""
-    results = []
-    for seed in SEEDS:
-        with contextlib.suppress(AssertionError):  # With this seed, the case does not reach its expected state.
-            results.append(simulate(name, seed, version))
-    return results
+    assert observed in simulate_possible_results(name, lab.view().versions.kubernetes)
 
 
 def record(request: pytest.FixtureRequest, name: str, observed: Any, version: tuple[int, int]) -> None:

@@ -1,7 +1,8 @@
 """Conformance cases that run on both fake_kube and a real cluster (see docs/internals/facts.md).
 
 Each case returns its observations as plain values, which must be equal on both backends. If a value is random or
-depends on timing, the case returns only whether it is in the expected range.
+depends on timing, the case returns only whether it is in the expected range. The exception is the order of deletions:
+since Kubernetes 1.22, it is random among pods of similar age, and a case must finish for each such order.
 
 The function names and result keys are stored in the recording, so do not rename them.
 """
@@ -180,7 +181,8 @@ def without_the_label_the_youngest_pod_stops_the_rollout(backend: KubeBackend) -
 def without_the_label_the_oldest_pod_goes_last(backend: KubeBackend) -> dict[str, object]:
     """The other pods are replaced first. The last replacement stays Pending, and a scale-down deletes only that pod."""
     create_ready_workload(backend)
-    order_ready(backend, "CAB")
+    backend.sleep(45.0)  # Since 1.22, C's pod is certain to go last only if it has been Ready for twice as long.
+    order_ready(backend, "AB")
     backend.label("C", False)
     backend.set_value("new")
     backend.wait(lambda: len(backend.deletions()) == 3 and len(ready_nodes(backend)) == 2, "two new pods and no third")
@@ -236,13 +238,14 @@ def a_pause_in_the_middle_stops_after_the_pod_that_is_under_way(backend: KubeBac
     backend.pause(True)
     backend.set_value("new")
     backend.pause(False)
-    backend.wait(backend.deletions, "the first pod to be deleted")
+    first = backend.wait(backend.deletions, "the first pod to be deleted")[0]
     backend.pause(True)
-    backend.wait(lambda: len(ready_nodes(backend)) == 3 and has_updated_pod(backend, "C"), "its replacement")
+    backend.wait(lambda: len(ready_nodes(backend)) == 3 and has_updated_pod(backend, first), "its replacement")
     backend.sleep(25.0)
     while_paused = (backend.deletions(), values_by_node(backend))
-    backend.delete(pod_on(backend, "A").name)
-    backend.wait(lambda: len(ready_nodes(backend)) == 3 and "A" in backend.deletions(), "the deleted pod to come back")
+    other = "B" if first == "A" else "A"
+    backend.delete(pod_on(backend, other).name)
+    backend.wait(lambda: len(ready_nodes(backend)) == 3 and other in backend.deletions(), "the deleted pod to return")
     return {"held": while_paused, "values": values_by_node(backend)}
 
 
@@ -256,9 +259,9 @@ def the_brake_holds_the_second_deletion(backend: KubeBackend) -> dict[str, objec
     quiet = backend.deletions()
     started_at = backend.now()
     backend.set_value("new")
-    backend.wait(backend.deletions, "the first deletion")
+    node = backend.wait(backend.deletions, "the first deletion")[0]
     first = backend.now() - started_at
-    backend.wait(lambda: has_updated_pod(backend, "C") and pod_on(backend, "C").ready, "its replacement to be Ready")
+    backend.wait(lambda: has_updated_pod(backend, node) and pod_on(backend, node).ready, "its replacement to be Ready")
     ready_at = backend.now()
     backend.wait(lambda: len(backend.deletions()) > 1, "the second deletion")
     waited = backend.now() - ready_at
