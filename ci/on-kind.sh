@@ -12,6 +12,7 @@
 #
 # If the tests cannot run here or the time limit expires, the script prints the reason and exits with code 75.
 # With KIND_STRICT=1, only a machine without Docker gives code 75, and the other reasons give code 1.
+# With KIND_STRICT=1 or CI's selection, a skipped test is a failure.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -31,6 +32,12 @@ VENV=.make/kind-venv
 export LAB_NAME=${LAB_NAME:-ovnswap-ci} LAB_INSTALL=${LAB_INSTALL:-lab}
 export LAB_DIR=${LAB_DIR:-$PWD/.make/lab/$LAB_NAME}
 running=''
+
+# As in the other tiers, deselect the tests that this cluster cannot run, and fail if any other test skips.
+if [ $# -le 1 ] || [ "${KIND_STRICT:-0}" = 1 ]; then
+  TESTS=(--tier nightly -m needs_kind "${TESTS[@]}")
+  [ "$LAB_INSTALL" != lab ] || TESTS=(--deselect scenarios/test_applications.py "${TESTS[@]}") # It needs a data plane.
+fi
 
 skip() { echo "SKIPPED: scenarios on kind: $1" && exit $SKIP_EXIT_CODE; }
 

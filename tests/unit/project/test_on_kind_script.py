@@ -116,6 +116,27 @@ def test_arguments_replace_default_test_selection(checkout: Checkout) -> None:
     assert checkout.log[-4:-2] == ["tests/integration/kind/test_bad_input.py", "-k"]
 
 
+@pytest.mark.parametrize(
+    ("tests", "variables", "expected"),
+    [
+        ((), {}, {"--tier", "--deselect"}),
+        (("scenarios",), {"KIND_STRICT": "1"}, {"--tier", "--deselect"}),
+        (("scenarios",), {"KIND_STRICT": "1", "LAB_INSTALL": "kube-ovn"}, {"--tier"}),
+        (("scenarios",), {}, set()),
+    ],
+    ids=["ci", "nightly", "nightly-with-data-plane", "manual"],
+)
+def test_skips_are_allowed_only_in_manual_selection(
+    checkout: Checkout, tests: tuple[str, ...], variables: dict[str, str], expected: set[str]
+) -> None:
+    """The option ``--tier`` turns skips into failures."""
+    checkout.stub_pytest('printf "%s\\n" "$@" >>log')
+    with checkout.start(60, *tests, **variables) as process:
+        process.communicate(timeout=120)
+    assert process.returncode == 0
+    assert {"--tier", "--deselect"}.intersection(checkout.log) == expected
+
+
 def test_script_fails_and_deletes_lab_if_tests_fail(checkout: Checkout) -> None:
     checkout.stub_pytest("exit 1")
     assert checkout.run() == (1, "")
