@@ -208,10 +208,13 @@ nightly_lowest() {
 nightly_kind() {
   local OVN_KIND=${OVN_KIND:-auto} before=${#omitted[@]}
   on_kind
+  [ ${#omitted[@]} = "$before" ] || return 0
   # Node images for the oldest and the newest Kubernetes release are built from conda-forge packages.
-  if [ ${#omitted[@]} = "$before" ] && [ $EUID = 0 ] && has micromamba; then
-    LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios
-    LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios
+  if [ "$(id -u)" = 0 ] && has micromamba; then
+    LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios "${seed_options[@]}"
+    LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios "${seed_options[@]}"
+  else
+    on_kind kind-default scenarios "${seed_options[@]}"
   fi
 }
 

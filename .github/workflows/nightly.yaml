@@ -49,23 +49,20 @@ jobs:
         uses: actions/upload-artifact@v7
         with: {name: search, path: out}
   kind:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [kind, kind-cli, kind-conformance]
     runs-on: ubuntu-24.04 # This image has Docker, kind and kubectl.
     timeout-minutes: 350
-    env: {LAB_INSTALL: lab}
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with: {python-version: "3.12"}
-      - run: pip install -c ci/constraints.txt -e '.[test,kind]'
-      - run: ci/lab.sh up
-      - run: pytest scenarios --ovn-backend kind --ovn-require-backend kind --ovn-report out/scenarios
-      - if: always()
-        run: pytest tests/integration/kind tests/integration/conformance/test_kubernetes.py --ovn-backend kind --ovn-require-backend kind --ovn-report out/kind
+      - run: make nightly-${{ matrix.part }}
       - if: always()
         uses: actions/upload-artifact@v7
-        with: {name: kind, path: out}
-      - if: always()
-        run: ci/lab.sh down
+        with: {name: "${{ matrix.part }}", path: .make/reports, include-hidden-files: true, if-no-files-found: ignore}
   kube-ovn: # The scenarios on real Kube-OVN, with the published charts and image.
     strategy:
       fail-fast: false

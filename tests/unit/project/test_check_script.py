@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
+import yaml
 
 from ci.tiers import NIGHTLY_NEEDS
 from tests.support.paths import ROOT
@@ -145,6 +146,24 @@ def test_nightly_run_includes_every_test_module_that_needs_kind(checkout: Path) 
     modules = [path for path in (ROOT / "tests").rglob("test_*.py") if marker.search(path.read_text(encoding="utf-8"))]
     assert modules
     assert [path for path in modules if not any(map(path.is_relative_to, selected))] == []
+
+
+@pytest.mark.parametrize(("uid", "releases"), [(0, ["1.20", "1.34"]), (1000, ["default"])])
+def test_nightly_kind_runs_scenarios_with_seed_for_any_user(checkout: Path, uid: int, releases: list[str]) -> None:
+    (checkout / "bin" / "id").write_text(f"#!/bin/bash\necho {uid}\n", encoding="utf-8")
+    (checkout / "bin" / "id").chmod(0o755)
+    (checkout / "ci" / "on-kind.sh").write_text(
+        '#!/bin/bash\necho "${LAB_KUBERNETES:-default} ${*:2}" >>log\n', encoding="utf-8"
+    )
+    assert run(checkout, "ci/check.sh nightly kind", SEED="7")[0] == 0
+    assert log(checkout)[1:] == [f"{release} scenarios --hypothesis-seed 7 --ovn-seed 7" for release in releases]
+
+
+def test_nightly_workflow_runs_each_part_once() -> None:
+    (parts,) = re.findall(r"NIGHTLY_PARTS=\((.*)\)", (ROOT / "ci" / "check.sh").read_text(encoding="utf-8"))
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "nightly.yaml").read_text(encoding="utf-8"))
+    jobs = [job for job in workflow["jobs"].values() if {"run": "make nightly-${{ matrix.part }}"} in job["steps"]]
+    assert sorted(part for job in jobs for part in job["strategy"]["matrix"]["part"]) == sorted(parts.split())
 
 
 def test_single_nightly_job_can_be_rerun_with_printed_seed(checkout: Path) -> None:
