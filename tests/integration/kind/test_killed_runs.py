@@ -29,8 +29,11 @@ DELAYS = (0.0, 0.3, 0.05, 1.5, 0.1, 5.0)
 """Delays between the start of a step and the kill, in seconds. If the step finishes earlier, the kill comes then."""
 
 NOTHING_LEFT = re.compile(r"is not an ovn-central member|is already an ovn-central member")
-MAY_BE_SKIPPED = {"KeepPodForLast", "KeepTogether", "Scale", "ScaleIn"}
-"""Steps that may be skipped: there is nothing to do, or the killed run had done it already."""
+MAY_BE_SKIPPED = {"KeepPodForLast", "KeepTogether", "RestartOutdated", "Scale", "ScaleIn"}
+"""Steps that may be skipped, because there is nothing to do or the work is already done.
+
+For example, the rolling update of ovs-ovn continues after a kill, and can finish before the next run waits for it.
+"""
 
 NOT_YET = re.compile(r"PODS: .* -> wait until the pod is Ready")
 """Matches the temporary refusal while a rollout that the killed run had resumed is still replacing a pod."""
