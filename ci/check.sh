@@ -218,16 +218,19 @@ nightly_kind() {
   fi
 }
 
+# The second cluster has one control plane node, because only a worker node can change its address. That cluster also
+# needs less CPU, so it runs the long tests in which no node fails.
 nightly_kind_cli() {
-  local OVN_KIND=${OVN_KIND:-auto} readdress=tests/integration/kind/test_readdress.py
+  local OVN_KIND=${OVN_KIND:-auto} on_workers=(tests/integration/kind/test_{killed_runs,readdress,remove_and_add}.py)
   local -x KIND_BUDGET=${KIND_BUDGET:-18000}
-  on_kind kind-cli tests/integration/kind --ignore $readdress "${seed_options[@]}"
-  LAB_CONTROL_PLANES=1 on_kind kind-readdress $readdress # Only a worker node can change its address.
+  on_kind kind-cli tests/integration/kind "${on_workers[@]/#/--ignore=}" "${seed_options[@]}"
+  LAB_CONTROL_PLANES=1 on_kind kind-cli-workers "${on_workers[@]}" "${seed_options[@]}"
 }
 
 nightly_kind_conformance() {
   local OVN_KIND=${OVN_KIND:-auto}
-  on_kind kind-conformance tests/integration/conformance/test_kubernetes.py
+  # The cases power off only a worker node, so one control plane node is enough.
+  LAB_CONTROL_PLANES=${LAB_CONTROL_PLANES:-1} on_kind kind-conformance tests/integration/conformance/test_kubernetes.py
 }
 
 nightly() { # nightly [PART...]
