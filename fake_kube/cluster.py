@@ -75,7 +75,7 @@ class Cluster(Api):
         """Power off a node, killing its processes, and return whether it was up.
 
         If ``frozen`` is true, the node is paused instead. Its kubelet stops, but its processes are not killed, and the
-        caller must suspend them. In both cases, the control plane detects the failure after 30 to 40 seconds.
+        caller must suspend them. In both cases, the control plane detects the failure after 30 to 50 seconds.
         """
         machine = self._require_node(node)
         if not machine.alive:

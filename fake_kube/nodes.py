@@ -9,6 +9,7 @@ from fake_kube import api_errors
 from fake_kube.api import Api, ChangeType, Watcher
 from fake_kube.kubelet import Kubelet
 from fake_kube.objects import CONTROL_PLANE_LABEL, Node, Object, Phase, Pod, Tolerance, format_timestamp, uid
+from fake_kube.profile import ORIGINAL_NODE_GRACE_PERIOD
 from fake_kube.runtime import Runtime, Timer
 from fake_kube.store import MANAGED_CONDITION_TYPES
 
@@ -132,8 +133,10 @@ class NodeController(Watcher):
         else:
             kubelet.power_off()
         self._cancel_timers(node)
+        # The delay was measured with the original grace period.
+        extension = self._api.kubernetes.node_grace_period - ORIGINAL_NODE_GRACE_PERIOD
         self._pending[node.name] = self._api.call_later(
-            self._api.choose_delay("node declared lost"), partial(self._mark_not_ready, node)
+            self._api.choose_delay("node declared lost") + extension, partial(self._mark_not_ready, node)
         )
 
     def start_machine(self, node: Node) -> None:

@@ -6,6 +6,9 @@ import re
 from dataclasses import dataclass
 from enum import Enum
 
+ORIGINAL_NODE_GRACE_PERIOD = 40.0
+"""The default of kube-controller-manager's ``--node-monitor-grace-period`` before Kubernetes 1.32, in seconds."""
+
 
 @dataclass(frozen=True, slots=True)
 class KubernetesProfile:
@@ -18,6 +21,8 @@ class KubernetesProfile:
         keeps_ready: A kubelet restart preserves pod readiness (kubernetes/kubernetes#134746).
         ends_deleted_pods: A deleted pod becomes Failed when its processes exit (kubernetes/kubernetes#115331). The
             scheduler and DaemonSets then stop waiting for it.
+        node_grace_period: The seconds without a heartbeat after which a node becomes NotReady
+            (kubernetes/kubernetes#126287).
     """
 
     version: tuple[int, int]
@@ -27,6 +32,7 @@ class KubernetesProfile:
     daemonset_surge: bool
     keeps_ready: bool = False
     ends_deleted_pods: bool = False
+    node_grace_period: float = ORIGINAL_NODE_GRACE_PERIOD
 
 
 def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
@@ -35,8 +41,16 @@ def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
         raise ValueError(
             f"no profile for Kubernetes {'.'.join(map(str, version))}: the simulator supports 1.20 and later"
         )
-    late = version >= (1, 22)
-    return KubernetesProfile(version, late, late, version < (1, 21), late, version >= (1, 35), version >= (1, 27))
+    return KubernetesProfile(
+        version,
+        pod_deletion_cost=version >= (1, 22),
+        logarithmic_rank=version >= (1, 22),
+        random_first_probe=version < (1, 21),
+        daemonset_surge=version >= (1, 22),
+        keeps_ready=version >= (1, 35),
+        ends_deleted_pods=version >= (1, 27),
+        node_grace_period=50.0 if version >= (1, 32) else ORIGINAL_NODE_GRACE_PERIOD,
+    )
 
 
 class ScriptGeneration(Enum):

@@ -110,7 +110,7 @@ reach the leader, which indicates a partition.
 RESTART_GRACE_MS = 90_000
 """The time, in milliseconds, for which an unresponsive member is assumed to be restarting.
 
-It also covers the 40 seconds that Kubernetes needs to notice that a node is down (kube-controller-manager's
+It also covers the 40 to 50 seconds that Kubernetes needs to notice that a node is down (kube-controller-manager's
 node-monitor-grace-period).
 """
 

@@ -205,7 +205,7 @@ def _find_outdated(view: ClusterView, name: str) -> list[Pod]:
 
 
 def has_unresponsive_member(view: ClusterView) -> bool:
-    """Return whether a member is unresponsive. Its node may be down, which Kubernetes reports only after 40 seconds."""
+    """Return whether a member is unresponsive. Its node may be down, which Kubernetes reports 40 to 50 s later."""
     return any(set(health.member_hosts(view, db)) - health.running_hosts(view, db) for db in DATABASES)
 
 

@@ -112,8 +112,8 @@ def test_kind_cluster_matches_simulator(
     finally:
         backend.close()
     ovn_record(seen=observed, seconds=backend.now())
-    record(request, name, observed, lab.view().versions.kubernetes)
-    assert observed in simulate_possible_results(name, lab.view().versions.kubernetes)
+    record(request, name, observed, backend.version)
+    assert observed in simulate_possible_results(name, backend.version)
 
 
 def record(request: pytest.FixtureRequest, name: str, observed: Any, version: tuple[int, int]) -> None:

@@ -16,15 +16,16 @@ def create_central_lab() -> Lab:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_failed_node_stays_ready_for_31_to_40_seconds(seed: int) -> None:
-    lab = Lab(choices=SeededChoices(seed))
+@pytest.mark.parametrize(("minor", "grace_period"), [(20, 40), (31, 40), (32, 50)])
+def test_failed_node_stays_ready_until_grace_period_expires(minor: int, grace_period: int, seed: int) -> None:
+    lab = Lab((1, minor), SeededChoices(seed))
     lab.central()
     pod = lab.pod_on("B")
     assert lab.cluster.node_down("B")
     assert not lab.cluster.node_down("B")
     assert pod.name not in lab.runtime.running
     assert (pod.ready, pod.running) == (True, True)
-    assert 30.9 <= lab.clock.wait(lambda: not lab.cluster.nodes["B"].ready) <= 40
+    assert grace_period - 9.1 <= lab.clock.wait(lambda: not lab.cluster.nodes["B"].ready) <= grace_period
     assert not pod.ready
 
 

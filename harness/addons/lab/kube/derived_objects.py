@@ -119,9 +119,10 @@ class DerivedObjects:
         for node in self._kube.nodes.values():
             meta = self._build_metadata("Lease", node.name, 0.0) | {"namespace": "kube-node-lease"}
             renewed = self._kube.now() // 10 * 10
-            # A node is marked NotReady 40 s after its last renewal, so derive the renewal time from that.
+            # A node is marked NotReady one grace period after its last renewal, so derive the renewal time from that.
             if not node.alive:
-                renewed = max(parse_timestamp(node.item["status"]["conditions"][-1]["lastTransitionTime"]) - 40.0, 0.0)
+                marked_at = parse_timestamp(node.item["status"]["conditions"][-1]["lastTransitionTime"])
+                renewed = max(marked_at - self._kube.kubernetes.node_grace_period, 0.0)
             when = self._clock.stamp(renewed).replace("Z", ".000000Z")
             spec = {"holderIdentity": node.name, "leaseDurationSeconds": 40, "renewTime": when}
             yield {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}

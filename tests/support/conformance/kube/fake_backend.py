@@ -21,6 +21,7 @@ class FakeKubeBackend:
     """A simulated cluster. ``seed`` determines its random delays and orderings."""
 
     def __init__(self, version: tuple[int, int], seed: int) -> None:
+        self.version = version
         self._clock = VirtualClock()
         self._runtime = FakeRuntime(self._clock)
         self._cluster = Kubectl(Cluster(self._clock, self._runtime, SeededChoices(seed), kubernetes_profile(version)))

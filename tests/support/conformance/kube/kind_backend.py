@@ -27,12 +27,14 @@ class KindBackend:
     """A workload on kind. ``serial`` makes its labels unique, because pods of the previous case may still exist."""
 
     def __init__(self, lab: KindExecutor, serial: int) -> None:
+        view = lab.view()
+        self.version = view.versions.kubernetes
         self._api = lab.api
         self._image = lab.installation.image
         self._at = lab.where()
         self._down: dict[str, None] = {}
         self._start = time.monotonic()
-        names = [node.name for node in lab.view().nodes]
+        names = [node.name for node in view.nodes]
         names.sort(key=lambda name: ("worker" in name, len(name), name))
         self._nodes = dict(zip(NODES, names, strict=True))
         self._letters = {name: letter for letter, name in self._nodes.items()}

@@ -5,6 +5,7 @@ The faults target node D, which does not run etcd, so the control plane is unaff
 
 from __future__ import annotations
 
+from fake_kube.profile import kubernetes_profile
 from tests.support.conformance.kube.cases import SLACK, case, create_ready_workload, watch_max_unavailable
 from tests.support.conformance.kube.protocol import (
     KubeBackend,
@@ -16,8 +17,11 @@ from tests.support.conformance.kube.protocol import (
     values_by_node,
 )
 
-NOT_READY_DELAY = (25.0, 45.0)
-"""The allowed range of seconds from power loss until a node is NotReady. The measured range was 31 to 39."""
+NOT_READY_OFFSET = (-15.0, 5.0)
+"""The allowed difference in seconds between the grace period and the time from power loss until a node is NotReady.
+
+The grace period starts at the last heartbeat, which a kubelet sends every 10 seconds. The controller polls every 5.
+"""
 
 
 def power_off(backend: KubeBackend, node: str) -> float:
@@ -40,7 +44,7 @@ def a_dead_nodes_pod_is_not_replaced_and_its_deletion_does_not_end(backend: Kube
     If it is deleted, it stays Terminating and blocks its node until the node returns.
     """
     create_ready_workload(backend, WorkloadSpec(labelled="ABD"))
-    delay = power_off(backend, "D")
+    offset = power_off(backend, "D") - kubernetes_profile(backend.version).node_grace_period
     backend.wait(lambda: not pod_on(backend, "D").ready, "its pod to be NotReady")
     backend.sleep(8.0)
     unchanged = (backend.deletions(), ready_nodes(backend), backend.rollout()[0])
@@ -58,7 +62,7 @@ def a_dead_nodes_pod_is_not_replaced_and_its_deletion_does_not_end(backend: Kube
     backend.scale(3)
     backend.wait(lambda: ready_nodes(backend) == "ABD", "a new pod on D")
     return {
-        "noticed": NOT_READY_DELAY[0] <= delay <= NOT_READY_DELAY[1] + SLACK,
+        "noticed": NOT_READY_OFFSET[0] <= offset <= NOT_READY_OFFSET[1] + SLACK,
         "left alone": unchanged,
         "deleted": deleted,
         "scaled": scaled,

@@ -57,6 +57,9 @@ class ObservedPod:
 class KubeBackend(Protocol):
     """A cluster with one workload. Commands return as soon as the API server has accepted them."""
 
+    version: tuple[int, int]
+    """The Kubernetes version."""
+
     def now(self) -> float: ...
 
     def pods(self) -> tuple[ObservedPod, ...]:
