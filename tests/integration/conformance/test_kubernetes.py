@@ -7,7 +7,6 @@ to write a new recording to ``DIR/recorded.json``.
 
 from __future__ import annotations
 
-import itertools
 import json
 from collections.abc import Iterator
 from typing import Any
@@ -31,7 +30,6 @@ VERSION = (1, 20)
 """The Kubernetes version of the recorded cluster."""
 SEEDS = range(5)
 SHIFTS = 100
-SERIALS = itertools.count()
 
 
 def through_json(value: object) -> Any:
@@ -106,7 +104,7 @@ def test_kind_cluster_matches_simulator(
     from tests.support.conformance.kube.kind_backend import KindBackend
 
     lab = request.getfixturevalue("cluster")
-    backend = KindBackend(lab, next(SERIALS))
+    backend = KindBackend(lab)
     try:
         observed = through_json(CASES[name](backend))
     finally:

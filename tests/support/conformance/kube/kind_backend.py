@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import time
+import uuid
 from collections.abc import Callable
 from typing import Any
 
@@ -24,9 +25,13 @@ _KINDS = {"Deployment": "deployment", "DaemonSet": "daemon_set"}
 
 
 class KindBackend:
-    """A workload on kind. ``serial`` makes its labels unique, because pods of the previous case may still exist."""
+    """A workload on kind.
 
-    def __init__(self, lab: KindExecutor, serial: int) -> None:
+    Its labels and marker files have a unique name. Pods of the previous case may still exist, and a killed run can
+    leave node labels and marker files in a cluster that is reused.
+    """
+
+    def __init__(self, lab: KindExecutor) -> None:
         view = lab.view()
         self.version = view.versions.kubernetes
         self._api = lab.api
@@ -38,8 +43,8 @@ class KindBackend:
         names.sort(key=lambda name: ("worker" in name, len(name), name))
         self._nodes = dict(zip(NODES, names, strict=True))
         self._letters = {name: letter for letter, name in self._nodes.items()}
-        self._app = f"case-{serial}"
-        self._key = f"conformance/case-{serial}"
+        self._app = f"case-{uuid.uuid4().hex[:8]}"
+        self._key = f"conformance/{self._app}"
         self._deletions = Deletions()
         self._kind = "Deployment"
 
