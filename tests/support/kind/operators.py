@@ -100,7 +100,7 @@ class RunningCommand:
         deadline = time.monotonic() + within
         while True:
             over = not self.process.is_alive()
-            for event in self._new():
+            for event in self._read_new_events():
                 self._note(event)
                 yield event
             if over:
@@ -108,14 +108,16 @@ class RunningCommand:
             assert time.monotonic() < deadline, f"{' '.join(self.words)} did not end within {within:g} s"
             time.sleep(POLL_INTERVAL)
 
-    def _new(self) -> list[dict[str, Any]]:
+    def _read_new_events(self) -> Iterator[dict[str, Any]]:
+        """Yield the complete lines that are still unread. If the caller stops early, the rest stay unread."""
         if not self._journal.exists():
-            return []
+            return
         with self._journal.open("rb") as file:
             file.seek(self._read)
             whole, newline, _ = file.read().rpartition(b"\n")
-        self._read += len(whole) + len(newline)
-        return [json.loads(line) for line in whole.splitlines()]
+        for line in (whole + newline).splitlines(keepends=True):
+            self._read += len(line)
+            yield json.loads(line)
 
     def _note(self, event: dict[str, Any]) -> None:
         now = self._lab.now()
@@ -135,10 +137,9 @@ class RunningCommand:
         ]
 
     def kill_within(self, seconds: float) -> None:
-        """Kill the process after ``seconds``, or as soon as the journal grows, so that no step is missed."""
+        """Kill the process after ``seconds``, or once the journal has an unread event, so that no step is missed."""
         deadline = time.monotonic() + seconds
-        size = self._journal.stat().st_size
-        while time.monotonic() < deadline and self._journal.stat().st_size == size:
+        while time.monotonic() < deadline and self._journal.stat().st_size == self._read:
             time.sleep(POLL_INTERVAL)
         self.kill()
 
