@@ -68,7 +68,7 @@ MAX_WALL_CLOCK_SECONDS = 900.0
 DURING_DELAY_SECONDS = 2.0
 """The delay between a change and a fault that is injected "during" it, in simulated seconds."""
 DETECTION_SECONDS = 60.0
-"""The time allowed for Kubernetes to detect a fault, in simulated seconds. It marks a node NotReady within 50 s."""
+"""The time allowed for Kubernetes to detect a fault, in simulated seconds. It exceeds the node grace period."""
 INSTALL_COMMANDS = {
     "ansible-playbook": "python3 -m venv ansible && ansible/bin/pip install ansible kubernetes; "
     "PATH=$PATH:$PWD/ansible/bin",
