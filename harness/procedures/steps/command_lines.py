@@ -243,7 +243,11 @@ def _wait_until_ready(view: ClusterView, node: Node, meanwhile: str = "") -> str
     ``kubectl wait`` only watches the pods that exist when it starts, so the command repeats it. The timeout is short,
     so that a Ready pod is noticed well before minReadySeconds ends. ``meanwhile`` is a command to run after each
     unsuccessful attempt.
+
+    The command selects only Running pods, because ``kubectl wait`` requires every selected pod to be Ready. The node
+    can also have a finished pod that was evicted or is still Terminating. Waiting for it would delay the pause.
     """
-    where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector spec.nodeName={word(node.name)}"
+    fields = f"spec.nodeName={word(node.name)},status.phase=Running"
+    where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector {fields}"
     retry = f"{meanwhile}; sleep 3" if meanwhile else "sleep 3"
     return f"until kubectl wait pod {where} --for=condition=Ready --timeout=10s; do {retry}; done"
