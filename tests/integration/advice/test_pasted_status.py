@@ -87,6 +87,19 @@ def test_plan_commands_do_not_proceed_past_pod_that_never_becomes_ready() -> Non
     assert not evaluation.plan_result.broken
 
 
+def test_operator_keeps_waiting_if_no_pod_has_leader_label() -> None:
+    """Just after an election, the printed status command finds no leader pod and fails."""
+    evaluation = evaluate_situation(1516)
+    assert evaluation.plan_result is not None
+    assert (evaluation.plan_result.broken, evaluation.plan_result.stopped) == ((), "")
+
+
+def test_captured_yaml_is_valid_if_scheduler_message_has_apostrophe() -> None:
+    evaluation = evaluate_situation(1664, run_plan=False)
+    assert any("''s " in text.content for text in evaluation.pasted.texts)
+    assert not evaluation.input_error
+
+
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_same_seed_generates_same_faulty_cluster(number: int) -> None:
     def printed() -> str:

@@ -125,6 +125,9 @@ class ExtendedShell(OperatorShell):
                 call.say("Client Version: v1.32.3\nServer Version: v{}.{}.0\n".format(*lab.versions.kubernetes))
             case ["logs" | "cp" | "describe", *_]:
                 pass
+            case ["exec", "--", *_]:  # The pod lookup found nothing, because the new leader has no label yet.
+                call.streams.err(b"error: pod, type/name or --filename must be specified\n")
+                return 1
             case ["exec", first, second, *_] if first.startswith("pod/") and second.startswith("pod/"):
                 # Two pods have a leader label. Most kubectl releases ignore the second name.
                 return await self._kubectl(replace(call, words=[word for word in call.words if word != second]))
@@ -154,7 +157,7 @@ class ExtendedShell(OperatorShell):
             case ["get", *_] if form == "yaml":
                 data = json.loads(await said(*names, "-o", "json", without=("output",)))
                 text = yaml.dump(data, Dumper=yaml.CSafeDumper, width=1000)
-                call.say(re.sub(r"""(?m)'([^'"\\]*)'$""", r'"\1"', text))  # kubectl uses double quotes.
+                call.say(re.sub(r"""(?m)(?<= )'([^'"\\\n]*)'$""", r'"\1"', text))  # kubectl uses double quotes.
             case ["get", kinds] if "," in kinds and form.startswith("json"):
                 lists = [await said("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
                 call.say(
