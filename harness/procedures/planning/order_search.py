@@ -214,13 +214,25 @@ class OrderSearch:
             if self._is_allowed(state, step.command) and not _is_scheduling_ambiguous(state, step.state)
         ]
         candidates = [
-            step
+            self._reset_deletion_order(state, step)
             for step in candidates
             if not self.find_unlisted(step.state) and not self.can_bootstrap_second_cluster(state, step.state)
         ]
         kicks = [step for step in candidates if step.command.verb in (CommandKind.KICK_NB, CommandKind.KICK_SB)]
         # No other command may run between the kicks from nb and sb.
         return kicks if kicks and (state.nb ^ state.sb) & ~self.target_members else candidates
+
+    def _reset_deletion_order(self, before: ModelState, step: ModelStep) -> ModelStep:
+        """Return ``step`` with ``kept`` cleared if a departing member gets a new pod.
+
+        The new pod has no deletion cost and is the youngest, so the next rollout would not delete it last.
+        """
+        if not before.kept or before.pods == step.state.pods:
+            return step
+        departing = self.find_ready(step.state) & ~self.target_members
+        if any(departing >> node & 1 and before.pods[node] != step.state.pods[node] for node in self.nodes):
+            return step._replace(state=step.state._replace(kept=False))
+        return step
 
     def _is_allowed(self, state: ModelState, command: ModelCommand) -> bool:
         """Return whether ovnswap's own procedure may run ``command`` in ``state``.

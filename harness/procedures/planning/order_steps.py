@@ -44,6 +44,8 @@ NODE_COMMANDS = (
     CommandKind.KEEP,
     CommandKind.ROLL,
 )
+ROLLOUT_STEPS = (steps.KeepPodForLast, steps.KeepTogether, steps.RollNextPod)
+"""The steps that each rollout needs again. After an interrupted change, a plan can have two rollouts."""
 
 BRAKE = rollout_order.BRAKE
 
@@ -207,8 +209,8 @@ class StepBuilder:
     def build(self) -> list[Step]:
         state = self._change.initial_state
         for command, next_state, _ in self._chosen.order.steps:
-            # Add each step only once, except for the kinds of steps that are needed repeatedly.
-            repeatable = steps.SetEnv if command.verb is CommandKind.LIST else steps.KeepTogether
+            # Several commands need the same preparation, such as the pause. Add those steps only once.
+            repeatable = (steps.SetEnv,) if command.verb is CommandKind.LIST else ROLLOUT_STEPS
             for step in (
                 *self._release_kicked_nodes(command, state),
                 *self._convert_command(command, state, next_state),

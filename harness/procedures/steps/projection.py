@@ -9,9 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, ClusterView, Pod, Workload
+from harness.cluster import CENTRAL, ClusterView, Pod, Workload, rollout_order
 from harness.procedures.steps.base import Step
 from harness.util.quoting import Expression
+
+REPLACEMENT_SECONDS = 100.0
+"""The assumed time between two pod replacements. Only the resulting order of the pods matters."""
 
 
 def project_views(steps: Iterable[Step], view: ClusterView) -> Iterator[ClusterView]:
@@ -28,6 +31,31 @@ def project_views(steps: Iterable[Step], view: ClusterView) -> Iterator[ClusterV
 def make_pod_placeholder(node: str) -> Expression:
     """Return a placeholder for the ovn-central pod on ``node``, which :mod:`harness.report.plan_commands` resolves."""
     return Expression(f"\0{node}\0")
+
+
+def projected_time(view: ClusterView) -> float:
+    """Return the time of a predicted view, which is when its last ovn-central pod became Ready or later."""
+    return max([view.at, *(pod.ready_since for pod in view.pods_of(CENTRAL) if pod.ready_since is not None)])
+
+
+def predict_replacement(view: ClusterView, central: Workload, victim: Pod) -> Pod:
+    """Return the Ready pod with which a rollout replaces ``victim``.
+
+    The pod is the youngest, and belongs to the ReplicaSet of the current template. Both facts determine when a later
+    rollout deletes it.
+    """
+    now = projected_time(view) + REPLACEMENT_SECONDS
+    templates = (pod.template for pod in view.pods_of(CENTRAL) if pod.active and rollout_order.is_updated(pod, central))
+    return replace(
+        victim,
+        env=central.env,
+        template=next(templates, f"predicted-{now}"),
+        behind=False,
+        annotations={},
+        created=now,
+        ready=True,
+        ready_since=now,
+    )
 
 
 def with_central_pods(view: ClusterView, pods: Iterable[Pod]) -> ClusterView:

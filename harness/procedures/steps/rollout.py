@@ -42,7 +42,12 @@ from harness.procedures.steps.leadership import (
     check_restart_keeps_quorum,
     transfer_leadership_away,
 )
-from harness.procedures.steps.projection import make_pod_placeholder, with_central_pods
+from harness.procedures.steps.projection import (
+    make_pod_placeholder,
+    predict_replacement,
+    projected_time,
+    with_central_pods,
+)
 from harness.util.quoting import word
 
 
@@ -236,7 +241,7 @@ class KeepPodForLast(Step):
             if pod.node == self.node:
                 pods[index] = replace(pod, annotations={**pod.annotations, rollout_order.DELETION_COST: str(cost)})
             elif pod.name in restarted:
-                pods[index] = replace(pod, ready_since=view.at + 1.0 + restarted.index(pod.name))
+                pods[index] = replace(pod, ready_since=projected_time(view) + 1.0 + restarted.index(pod.name))
         return with_central_pods(view, pods)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
@@ -371,8 +376,7 @@ class RollNextPod(Step):
         central, victim = view.workload(CENTRAL), _find_next_victim(view)
         if central is None or victim is None:
             return view
-        since = view.at + 100.0 + self.number
-        new = replace(victim, env=central.env, behind=False, annotations={}, ready=True, ready_since=since)
+        new = predict_replacement(view, central, victim)
         new_node = view.node_at(self.newcomer) if self.newcomer else None
         if new_node is not None:
             new = replace(new, name=make_pod_placeholder(new_node.name), node=new_node.name, address=new_node.address)

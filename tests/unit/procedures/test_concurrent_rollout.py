@@ -15,6 +15,7 @@ from harness.errors import StepFailed
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
+from harness.procedures.steps import KeepPodForLast
 from harness.runner import Runner
 
 LAST, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
@@ -47,10 +48,20 @@ def test_plan_is_refused_during_rollout_and_succeeds_after_it(verb: str) -> None
         assert LAST not in [node.name for node in lab.view().labelled()]
 
 
-def test_step_stops_safely_during_foreign_rollout_if_preflight_checks_are_skipped() -> None:
+def test_removal_finishes_during_foreign_rollout_if_preflight_checks_are_skipped() -> None:
+    with closing(start_rollout(30)) as lab:
+        lab.wait(lambda: is_between_pods(lab.view()), 60, "one new pod, and all Ready")
+        Runner(lab, replace(guarded.remove(lab.view(), LAST), checks=())).run()
+        assert LAST not in [node.name for node in lab.view().labelled()]
+        assert not all_problems(lab.view())
+
+
+def test_step_stops_safely_if_old_pod_is_not_kept_for_last_in_second_rollout() -> None:
     with closing(start_rollout(30)) as lab:
         lab.wait(lambda: is_between_pods(lab.view()), 60, "one new pod, and all Ready")
         plan = replace(guarded.remove(lab.view(), LAST), checks=())
+        _, second = (index for index, step in enumerate(plan.steps) if isinstance(step, KeepPodForLast))
+        plan = replace(plan, steps=(*plan.steps[:second], *plan.steps[second + 1 :]))
         with pytest.raises(StepFailed, match=f"{LAST}.*kubectl delete pod"):
             Runner(lab, plan).run()
         assert not all_problems(lab.view())
