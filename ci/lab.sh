@@ -10,13 +10,15 @@
 #   prepare  Start Docker and build the images if necessary. Print the node image, or an empty line for kind's default.
 #   ready    Exit with code 0 if Docker is running and has the node image. Nothing is started, pulled or built.
 #   status   Show the nodes, the pods and each member's Raft status. Exit with code 0 if all members are voters.
-#   down     Remove the cluster, the lab's ovn-central images and the lab's directory.
+#   down     Remove the cluster, the lab's ovn-central images and the files that the lab created.
 #   config   Print the kind configuration.
 #   describe Check that the selected chart and local image are available, and print the chart settings.
 #
 # Environment variables:
 #   LAB_NAME            The name of the cluster (default: ovnswap-lab).
-#   LAB_DIR             The directory for the kubeconfig, kubectl and logs (default: .make/lab/$LAB_NAME).
+#   LAB_DIR             The directory for the kubeconfig, kubectl and logs (default: .make/lab/$LAB_NAME). In any other
+#                       directory, the lab uses the subdirectory .ovnswap-kind-$LAB_NAME, and adds the links kubeconfig,
+#                       kubectl and log if those names are free. It does not change or delete your files.
 #   LAB_MEMBERS         The number of ovn-central members (default: 3).
 #   LAB_SPARES          The number of spare nodes (default: 1).
 #   LAB_CONTROL_PLANES  The number of control plane nodes. The default of 3 keeps etcd's quorum when a node is lost.
@@ -54,7 +56,19 @@ PATH=$PATH:/usr/sbin:/sbin
 NAME=${LAB_NAME:-ovnswap-lab} MEMBERS=${LAB_MEMBERS:-3} SPARES=${LAB_SPARES:-1}
 PLACEMENT=${LAB_PLACEMENT:-} TLS=${LAB_SSL:-} IPV6=${LAB_IPV6:-} NAMESPACE=${LAB_NAMESPACE:-kube-system}
 SCRIPTS=${LAB_SCRIPTS:-}
-DIR=$(realpath -m "${LAB_DIR:-.make/lab/$NAME}")
+KIND=${LAB_KIND:-kind}
+
+say() { printf 'lab: %s\n' "$*" >&2; }
+die() { say "$1" && exit 1; }
+kind() { command "$KIND" "$@"; }
+# In the pipelines of this script, grep must read all of its input. With -q, -m1 or head, the preceding command can get
+# SIGPIPE, and pipefail would then report a failure.
+cluster_exists() { kind get clusters 2>/dev/null | grep -x "$NAME" >/dev/null; }
+
+# shellcheck source=ci/kind/directory.sh
+source ci/kind/directory.sh
+[ $# = 0 ] || adopt_earlier_lab
+
 CHART_SETTINGS=${LAB_CHART:-}$VALUES$LOCAL_IMAGE
 [ -n "$CHART_SETTINGS" ] && INSTALL=${LAB_INSTALL:-kube-ovn} || INSTALL=${LAB_INSTALL:-lab}
 [ $EUID = 0 ] && command -v micromamba >/dev/null && KUBERNETES=1.34 || KUBERNETES=''
@@ -71,18 +85,11 @@ CONFIG=$DIR/kubeconfig
 [ "$INSTALL" = kube-ovn ] && STARTUP_TIMEOUT=900 || STARTUP_TIMEOUT=240 # The chart needs extra time to pull its images.
 PYTHON=${LAB_PYTHON:-.venv/bin/python} # The kind backend passes its own interpreter, which can import fake_kube.
 [ -x "$PYTHON" ] || PYTHON=python3
-KIND=${LAB_KIND:-kind}
 PROGRESS_INTERVAL=30
 
-say() { printf 'lab: %s\n' "$*" >&2; }
-die() { say "$1" && exit 1; }
 quiet() { "$@" >>"$DIR/log" 2>&1 </dev/null || { tail -n 20 "$DIR/log" >&2 && die "command failed: $* -> see $DIR/log"; }; }
-kind() { command "$KIND" "$@"; }
 has_kind() { type -P "$KIND" >/dev/null; }
 kc() { "$DIR/kubectl" --kubeconfig "$CONFIG" --request-timeout=20s "$@"; }
-# In the pipelines of this script, grep must read all of its input. With -q, -m1 or head, the preceding command can get
-# SIGPIPE, and pipefail would then report a failure.
-cluster_exists() { kind get clusters 2>/dev/null | grep -x "$NAME" >/dev/null; }
 
 # shellcheck source=ci/kind/chart.sh
 source ci/kind/chart.sh
@@ -389,7 +396,7 @@ describe() {
 }
 
 up() {
-  mkdir -p "$DIR"
+  create_directory
   ensure_docker
   ensure_cluster
   ensure_installed
@@ -407,7 +414,7 @@ ensure_installed() {
 }
 
 ensure() {
-  mkdir -p "$DIR"
+  create_directory
   ensure_docker
   ensure_cluster
   if kc get deployment/ovn-central -n "$NAMESPACE" >/dev/null 2>&1 && ! is_reusable; then
@@ -429,7 +436,7 @@ becomes_healthy() {
 }
 
 prepare() {
-  mkdir -p "$DIR"
+  create_directory
   ensure_docker
   config >"$DIR/kind.yaml"
   ! cluster_exists || [ -s "$CONFIG" ] || kind export kubeconfig --name "$NAME" --kubeconfig "$CONFIG" 2>>"$DIR/log"
@@ -437,7 +444,7 @@ prepare() {
 }
 
 reset() {
-  mkdir -p "$DIR"
+  create_directory
   ensure_docker
   ensure_cluster
   uninstall
@@ -455,7 +462,7 @@ down() {
   if [ -e "$DIR/started-docker" ] && [ -z "$(timeout 30 docker ps -q 2>/dev/null)" ]; then
     ci/kind/packages.sh stop || say "failed to stop the Docker daemon that was started for this lab"
   fi
-  rm -rf "$DIR"
+  remove_directory
 }
 
 case ${1:-} in

@@ -82,7 +82,7 @@ down() {
 
 [ "$BUDGET" -gt 0 ] || give_up "the earlier stages used up the time limit"
 can_use_docker || skip "Docker is not available and cannot be started here"
-exec 8>"${TMPDIR:-/tmp}/$LAB_NAME.lock"
+exec 8>>"${TMPDIR:-/tmp}/$LAB_NAME.lock"
 flock -n 8 || give_up "another run is using the cluster $LAB_NAME -> set LAB_NAME to a different name"
 trap 'exit 130' INT TERM HUP
 trap down EXIT

@@ -140,7 +140,10 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
     from harness.executors.kind import executor, lab_script, requirements
 
     option = functools.partial(config.getoption, default=None)
-    name, directory = lab_script.cluster_name(), lab_script.lab_directory()
+    try:
+        name, directory = lab_script.cluster_name(), lab_script.lab_directory()
+    except OvnswapError as error:
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
     report = _create_progress_reporter(config)
     report(f"using {_choose_installation(config)}")
     # Lock by cluster name, because sessions in other projects would reset the same cluster.
@@ -170,7 +173,11 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
 
 
 def _remove_files(directory: Path) -> None:
-    """Remove the cluster's files, except for the log, to which error messages refer."""
+    """Empty the lab's own ``directory``, except for the log, to which error messages refer."""
+    for name in ("kubeconfig", "kubectl"):  # ci/lab.sh links to these files from LAB_DIR.
+        link = directory.parent / name
+        if link.is_symlink() and link.readlink() == Path(directory.name, name):
+            link.unlink()
     for path in directory.iterdir():
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path)

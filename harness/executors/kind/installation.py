@@ -91,6 +91,8 @@ def has_kernel_module() -> bool:
 
 def _read_existing_install() -> str:
     """Return how ovn-central was installed in a kind cluster kept from an earlier run, or "" if there is none."""
+    if os.environ.get("LAB_DIR") and not lab_script.lab_directory().exists():
+        lab_script.run("config")  # Every command first adopts the files that an earlier release wrote to LAB_DIR.
     kubeconfig, record = lab_script.lab_directory() / "kubeconfig", lab_script.lab_directory() / "install"
     # `kind delete cluster` removes the context from the kubeconfig, but leaves the file.
     if not kubeconfig.exists() or f"kind-{lab_script.cluster_name()}" not in kubeconfig.read_text(encoding="utf-8"):

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import platformdirs
 
-from harness.errors import OvnswapError
+from harness.errors import BadInput, OvnswapError
 from harness.executors.kind import requirements
 
 DEFAULT_NAME = "ovnswap-lab"
@@ -53,14 +53,32 @@ def cluster_name() -> str:
 def lab_directory() -> Path:
     """Return the directory for the kind cluster's kubeconfig and log.
 
-    This is LAB_DIR if it is set. The default is under ``.make`` in a source checkout, and otherwise in the user's
-    cache.
+    The directory belongs to ovnswap, which may replace or delete anything in it. The default is under ``.make`` in a
+    source checkout, and otherwise in the user's cache. LAB_DIR may contain the user's own files, so the lab gets a
+    subdirectory of it. ``ci/kind/directory.sh`` uses the same rule.
+
+    Raises :class:`BadInput` if LAB_NAME or a symbolic link would lead to another directory.
     """
-    if configured := os.environ.get("LAB_DIR"):
-        return Path(configured).absolute()
+    name = cluster_name()
+    if "/" in name or name in (".", ".."):
+        todo = "use lowercase letters, digits and hyphens"
+        raise BadInput(f"invalid LAB_NAME {name}", why="it is used as a directory name", todo=todo)
+    chosen = _chosen_directory()
+    directory = chosen if chosen == _default_parent() / name else chosen / f".ovnswap-kind-{name}"
+    if directory.is_symlink():
+        why = "the lab would delete files through it"
+        raise BadInput(f"{directory} is a symbolic link", why=why, todo="remove the link")
+    return directory
+
+
+def _chosen_directory() -> Path:
+    return Path(os.path.realpath(os.environ.get("LAB_DIR") or _default_parent() / cluster_name()))
+
+
+def _default_parent() -> Path:
     if requirements.LAB_SCRIPT.parents[1] == requirements.ROOT:
-        return requirements.ROOT / ".make" / "lab" / cluster_name()
-    return platformdirs.user_cache_path("ovnswap") / "kind" / cluster_name()
+        return (requirements.ROOT / ".make" / "lab").resolve()
+    return (platformdirs.user_cache_path("ovnswap") / "kind").resolve()
 
 
 def uses_chart() -> bool:
@@ -84,7 +102,9 @@ def run(command: str, variables: Mapping[str, str] | None = None) -> str:
 
     Raises :class:`LabScriptFailed` if the script fails or times out.
     """
-    env = {**os.environ, "LAB_NAME": cluster_name(), "LAB_DIR": str(lab_directory()), "LAB_PYTHON": sys.executable}
+    log = lab_directory() / "log"
+    env = {**os.environ, "LAB_NAME": cluster_name(), "LAB_PYTHON": sys.executable}
+    env |= {"LAB_DIR": str(_chosen_directory()), "_LAB_DEFAULT_PARENT": str(_default_parent())}
     last_lines: deque[str] = deque(maxlen=3)
     timed_out = threading.Event()
     with (
@@ -122,9 +142,7 @@ def run(command: str, variables: Mapping[str, str] | None = None) -> str:
             output.seek(0)
             return output.read()
     outcome = f"timed out after {SETUP_TIMEOUT} s" if timed_out.is_set() else "failed"
-    error = LabScriptFailed(
-        f"ci/lab.sh {command} {outcome}: {'; '.join(last_lines)}", todo=f"see {lab_directory()}/log"
-    )
+    error = LabScriptFailed(f"ci/lab.sh {command} {outcome}: {'; '.join(last_lines)}", todo=f"see {log}")
     error.detail = last_lines[-1] if last_lines else f"ci/lab.sh {command} {outcome}"
     raise error
 

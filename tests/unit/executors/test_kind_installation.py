@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import subprocess
 import tomllib
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,10 +23,16 @@ from tests.support.views import healthy
 
 pytest_plugins = ["pytester"]
 
+LAB = "lab/.ovnswap-kind-fake"
+"""The lab's own directory in LAB_DIR."""
+
+KEPT_KUBECONFIG = "contexts:\n- name: kind-fake\n"
+
 PROGRAMS = {
     "docker": 'echo id; [ "$1 $2 $3" != "image inspect missing" ]',
     "kind": """case "$1 $2" in
         "get clusters") cat "$STATE/clusters" ;;
+        "export kubeconfig") echo "current-context: kind-fake" >>"$6" ;;
         "get nodes") printf 'lab-%s\\n' control-plane worker worker2 worker3 ;;
     esac""",
     # The installation fails, which ends the script before it waits for pods.
@@ -76,7 +83,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     for name in ("calls", "clusters", "crds", "module"):
         machine.write(name)
     for name, body in PROGRAMS.items():
-        path = f"lab/{name}" if name == "kubectl" else f"bin/{name}"
+        path = f"{LAB}/{name}" if name == "kubectl" else f"bin/{name}"
         machine.write(path, f'#!/bin/bash\necho "{name} $*" >>"$STATE/calls"\n{body}\n').chmod(0o755)
     for variable in [name for name in os.environ if name.startswith("LAB_")]:
         monkeypatch.delenv(variable)
@@ -145,11 +152,11 @@ def test_installer_reads_name_and_version_of_local_chart(machine: Machine, monke
 def test_existing_kind_cluster_keeps_its_installation_method(machine: Machine, monkeypatch) -> None:
     lab_script.run("prepare")
     machine.write("clusters", "fake\n")
-    machine.write("lab/kubeconfig", "current-context: kind-fake")
+    machine.write(f"{LAB}/kubeconfig", "current-context: kind-fake")
     assert installation.choose_installation().install == "lab"
     with pytest.raises(lab_script.LabScriptFailed, match="LAB_INSTALL=lab"):
         lab_script.run("prepare", {"LAB_INSTALL": "kube-ovn"})
-    machine.write("lab/kubeconfig", "kind: Config")
+    machine.write(f"{LAB}/kubeconfig", "kind: Config")
     assert installation.choose_installation().install == "kube-ovn"
 
 
@@ -244,7 +251,7 @@ def cluster(machine: Machine, pytester: pytest.Pytester, monkeypatch: pytest.Mon
 
 
 def test_session_creates_reports_and_deletes_cluster(pytester, machine: Machine, cluster: FakeCluster) -> None:
-    log = machine.write("lab/log")
+    log = machine.write(f"{LAB}/log")
     result = pytester.runpytest_inprocess("--ovn-chart=v2", "--ovn-chart-version=v1.16.1", "--kind-image=node")
     result.assert_outcomes(passed=1, skipped=2)
     assert cluster.events == ["create", "delete"]
@@ -277,3 +284,134 @@ def test_session_uses_kind_bin(pytester: pytest.Pytester, machine: Machine, clus
 def test_highest_row_number_ignores_rows_of_kube_ovn() -> None:
     cluster = SimpleNamespace(view=healthy(1).view, rows=lambda database, node: {"m7", "m12", "ovn.default.ip4"})
     assert executor.KindExecutor._highest_row_number(cluster) == 12
+
+
+# -- LAB_DIR -----------------------------------------------------------------------------------------------------------
+
+USER_FILES = (
+    *("config", "backups/ovnnb_db.db", "kubeconfig", "kubectl", "log", "kind.yaml", "install", "kubernetes", "create"),
+    *("chart", "loaded", "manifests.json", "request", "started-docker", "image/photo", "tls/key"),
+)
+
+
+def write_user_files(machine: Machine) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in (machine.write(f"lab/{name}", f"my {name}") for name in USER_FILES)}
+
+
+def read_files(directory: Path) -> dict[Path, bytes]:
+    """Return the files in ``directory``, except for those in the lab's own subdirectory."""
+    paths = (path for path in directory.rglob("*") if LAB not in str(path))
+    return {path: path.read_bytes() for path in paths if not path.is_dir()}
+
+
+def write_earlier_lab(machine: Machine) -> None:
+    """Create the files of a lab that was kept by a release that wrote directly to LAB_DIR."""
+    machine.write("lab/kind.yaml", lab_script.run("config"))
+    (machine.state / LAB / "kubectl").rename(machine.state / "lab" / "kubectl")
+    (machine.state / LAB).rmdir()
+    machine.write("lab/kubeconfig", KEPT_KUBECONFIG)
+    for name, text in {"install": "lab\n", "kubernetes": "\n", "log": "", "create": "", "tls/cacert": "CA"}.items():
+        machine.write(f"lab/{name}", text)
+    (machine.state / "lab" / ".pytest-kind" / "fake").mkdir(parents=True)
+    machine.write("clusters", "fake\n")
+
+
+def test_session_leaves_user_files_in_lab_dir_unchanged(pytester, machine: Machine, cluster: FakeCluster) -> None:
+    files = write_user_files(machine)
+    pytester.runpytest_inprocess().assert_outcomes(passed=1, skipped=2)
+    assert cluster.events == ["create", "delete"]
+    assert read_files(machine.state / "lab") == files
+
+
+def test_session_leaves_only_log_in_lab_dir(pytester, machine: Machine, cluster: FakeCluster) -> None:
+    machine.write(f"{LAB}/log", "output")
+    pytester.runpytest_inprocess().assert_outcomes(passed=1, skipped=2)
+    assert read_files(machine.state / "lab") == {machine.state / "lab" / "log": b"output"}
+
+
+def test_script_leaves_user_files_in_lab_dir_unchanged(machine: Machine, monkeypatch) -> None:
+    files = write_user_files(machine)
+    monkeypatch.setenv("LAB_CHART", "v1")
+    machine.run_until_install("reset")
+    assert read_files(machine.state / "lab") == files
+    lab_script.run("down")
+    assert read_files(machine.state / "lab") == files
+    assert not (machine.state / LAB).exists()
+    assert all(LAB in call for call in machine.calls("kind", "--kubeconfig"))
+
+
+def test_down_keeps_files_added_after_lab_was_created(machine: Machine) -> None:
+    lab_script.run("prepare")
+    (machine.state / "lab" / "kubeconfig").unlink(missing_ok=True)
+    files = {machine.write(f"lab/{name}", "mine"): b"mine" for name in ("config", "kubeconfig")}
+    lab_script.run("down")
+    assert read_files(machine.state / "lab") == files
+
+
+def test_lab_dir_has_documented_files_if_names_are_free(machine: Machine) -> None:
+    machine.write("clusters", "fake\n")
+    lab_script.run("prepare")
+    for name in ("kubeconfig", "kubectl", "log"):
+        assert (machine.state / "lab" / name).samefile(lab_script.lab_directory() / name)
+
+
+@pytest.mark.parametrize("is_explicit", [False, True])
+def test_default_directory_has_no_subdirectory(machine: Machine, monkeypatch, is_explicit: bool) -> None:
+    monkeypatch.setattr(requirements, "ROOT", machine.state)  # As in a wheel, which uses the user's cache.
+    monkeypatch.setenv("XDG_CACHE_HOME", str(machine.state / "cache"))
+    default = machine.state / "cache" / "ovnswap" / "kind" / "fake"
+    monkeypatch.setenv("LAB_DIR", str(default) if is_explicit else "")
+    lab_script.run("prepare")
+    assert lab_script.lab_directory() == default
+    assert (default / "kind.yaml").is_file()
+    lab_script.run("down")
+    assert not default.exists()
+
+
+def test_lab_rejects_symbolic_link_as_own_directory(machine: Machine) -> None:
+    (machine.state / LAB).rename(machine.state / "elsewhere")
+    (machine.state / LAB).symlink_to(machine.state / "elsewhere")
+    with pytest.raises(BadInput):
+        lab_script.lab_directory()
+    assert subprocess.run([requirements.LAB_SCRIPT, "prepare"], capture_output=True, check=False).returncode == 1
+    assert os.listdir(machine.state / "elsewhere") == ["kubectl"]
+
+
+@pytest.mark.parametrize("name", ["..", "../projects"])
+def test_lab_rejects_name_that_is_path(machine: Machine, monkeypatch, name: str) -> None:
+    monkeypatch.setenv("LAB_NAME", name)
+    with pytest.raises(BadInput, match="LAB_NAME"):
+        lab_script.lab_directory()
+    assert subprocess.run([requirements.LAB_SCRIPT, "config"], capture_output=True, check=False).returncode == 1
+
+
+def test_lab_of_earlier_release_is_reused_and_removed(machine: Machine) -> None:
+    write_earlier_lab(machine)
+    assert installation.choose_installation().install == "lab"
+    assert (lab_script.lab_directory() / "tls" / "cacert").read_text(encoding="utf-8") == "CA"
+    assert (machine.state / "lab" / "kubeconfig").read_text(encoding="utf-8") == KEPT_KUBECONFIG
+    lab_script.run("down")
+    assert machine.calls("kind", "delete cluster --name fake")
+    assert os.listdir(machine.state / "lab") == []
+
+
+@pytest.mark.parametrize(
+    ("name", "text"), [("config", "mine"), ("tls/mine", "mine"), ("kubeconfig", f"{KEPT_KUBECONFIG}- name: prod\n")]
+)
+def test_lab_of_earlier_release_is_copied_if_mixed_with_user_files(machine: Machine, name: str, text: str) -> None:
+    write_earlier_lab(machine)
+    machine.write(f"lab/{name}", text)
+    files = read_files(machine.state / "lab")
+    assert installation.choose_installation().install == "lab"
+    assert (lab_script.lab_directory() / "tls" / "cacert").read_text(encoding="utf-8") == "CA"
+    lab_script.run("down")
+    assert machine.calls("kind", "delete cluster --name fake")
+    assert read_files(machine.state / "lab") == files
+
+
+def test_user_kind_configuration_is_not_adopted_as_earlier_lab(machine: Machine) -> None:
+    machine.write("lab/kind.yaml", "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n")
+    machine.write("lab/kubeconfig", KEPT_KUBECONFIG)
+    files = read_files(machine.state / "lab")
+    lab_script.run("down")
+    assert read_files(machine.state / "lab") == files

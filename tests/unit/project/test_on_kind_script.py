@@ -232,3 +232,10 @@ def test_second_run_skips_if_cluster_is_in_use(checkout: Checkout) -> None:
         (checkout.at / DONE).touch()
         first.communicate(timeout=60)
     assert first.returncode == 0
+
+
+def test_script_does_not_truncate_existing_lock_file(checkout: Checkout) -> None:
+    lock = checkout.at / "ovnswap-ci.lock"
+    lock.write_text("mine", encoding="utf-8")
+    assert checkout.run() == (0, "")
+    assert lock.read_text(encoding="utf-8") == "mine"
