@@ -6,6 +6,7 @@ and frozen objects never change, so the compiled code omits the corresponding ru
 ``rehearse`` and ``gate`` use the build in .make/compiled automatically. For other programs, put DIRECTORY first in
 PYTHONPATH. The compiled modules produce the same traces and results (tests/unit/project/test_compiled_build.py).
 The build takes a few minutes, and is skipped if DIRECTORY is up to date. COMPILE_JOBS limits the compiler processes.
+DIRECTORY must be new, empty or an earlier build.
 
 hatch_build.py builds the compiled wheel with :func:`build_for_wheel`, so both builds contain the same modules.
 """
@@ -20,7 +21,18 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.util.compiled import CHECKSUMS, COMPLETION_MARKER, PACKAGES, ROOT, format_checksums, is_fresh
+from harness.util.compiled import (
+    BUILD_DIRECTORY,
+    CHECKSUMS,
+    COMPLETION_MARKER,
+    PACKAGES,
+    ROOT,
+    format_checksums,
+    is_fresh,
+)
+
+_START_MARKER = ".ovnswap-build"
+"""The file that identifies a build directory, even if the build failed or was interrupted."""
 
 HOT_MODULES = {
     "fake_raft": "*",
@@ -89,9 +101,22 @@ def add_compiler_hints(source: str) -> str:
     return source.replace("import annotations\n", "import annotations; from typing import Final\n", 1)
 
 
+def _remove_earlier_build(target: Path) -> None:
+    """Delete the files of an earlier build from ``target``. Exit if it is not empty and does not contain a build."""
+    is_build = target == BUILD_DIRECTORY or any((target / name).exists() for name in (_START_MARKER, COMPLETION_MARKER))
+    if not is_build and target.exists() and (not target.is_dir() or any(target.iterdir())):
+        sys.exit(f"{target} is not a build directory (the build could overwrite your files) -> choose a new directory")
+    target.mkdir(parents=True, exist_ok=True)
+    (target / _START_MARKER).touch()
+    for path in (target / COMPLETION_MARKER, *target.glob("*__mypyc.*")):
+        path.unlink(missing_ok=True)
+    for name in (*PACKAGES, "build", ".mypy_cache"):
+        shutil.rmtree(target / name, ignore_errors=True)
+
+
 def compile_into(target: Path) -> None:
     """Build the extensions in ``target``, next to copies of the sources. Exit with the compiler's output on failure."""
-    shutil.rmtree(target, ignore_errors=True)
+    _remove_earlier_build(target)
     for package in PACKAGES:
         shutil.copytree(ROOT / package, target / package, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
     sources = _sources(target)

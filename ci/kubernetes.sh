@@ -7,7 +7,8 @@
 #
 # The programs are installed in ${OVNSWAP_KUBERNETES:-${XDG_CACHE_HOME:-~/.cache}/ovnswap/kubernetes}/bin. Programs that
 # already exist are kept. Kubernetes comes from conda-forge. etcd comes from Debian trixie, because conda-forge's
-# version (3.4) does not support streaming lists.
+# version (3.4) does not support streaming lists. OVNSWAP_KUBERNETES must be a new or empty directory, or an earlier
+# installation.
 set -euo pipefail
 
 RELEASE=1.34.0
@@ -17,14 +18,22 @@ install_program() { # install_program DIRECTORY PROGRAM PACKAGE...
   local directory=$1 program=$2
   shift 2
   [ -x "$directory/bin/$program" ] && return
-  rm -rf "$directory"
-  micromamba create -yq -p "$directory" --override-channels -c conda-forge "$@" || ! echo "micromamba failed to install $*" >&2
+  # Only the default directory is known to belong to ovnswap.
+  [ -n "${OVNSWAP_KUBERNETES:-}" ] || rm -rf "$directory"
+  if { [ -e "$directory" ] || [ -L "$directory" ]; } && ! rmdir "$directory" 2>/dev/null; then
+    echo "cannot install $program in $directory (it may contain your files) -> set OVNSWAP_KUBERNETES to a new directory, or remove this one" >&2
+    return 1
+  fi
+  micromamba create -yq -p "$directory" --override-channels -c conda-forge "$@" && return
+  rm -rf "$directory" # It did not exist before, and an incomplete installation would block the next attempt.
+  echo "micromamba failed to install $*" >&2
+  return 1
 }
 
-install_program "$INSTALL_DIR" etcd "kubernetes-server=$RELEASE" "kubernetes-client=$RELEASE"
 if ! [ -x "$INSTALL_DIR/bin/etcd" ]; then
+  install_program "$INSTALL_DIR" kube-apiserver "kubernetes-server=$RELEASE" "kubernetes-client=$RELEASE"
   DEBIAN_PACKAGE=etcd-server DEBIAN_PROGRAMS=etcd OVNSWAP_ROOTS=$INSTALL_DIR/debian "$(dirname "$0")/ovs-roots.sh" trixie
-  ln -s ../debian/trixie/bin/etcd "$INSTALL_DIR/bin/etcd"
+  [ -x "$INSTALL_DIR/bin/etcd" ] || ln -s ../debian/trixie/bin/etcd "$INSTALL_DIR/bin/etcd"
 fi
 install_program "$INSTALL_DIR/clients/oldest" kubectl kubernetes-client=1.20 kubernetes-helm=3
 install_program "$INSTALL_DIR/clients/middle" kubectl kubernetes-client=1.29 # conda-forge has no client for 1.26 to 1.28.

@@ -81,6 +81,17 @@ WRAPPER
   done
 }
 
+# OVNSWAP_ROOTS may contain other directories with the name of a suite, such as a chroot. Only a root from this script has
+# the wrappers of create_wrappers.
+require_own_root() { # require_own_root SUITE
+  local root=$ROOTS/$1
+  [ -z "$(ls -A "$root" 2>/dev/null || ls -d "$root" 2>/dev/null)" ] ||
+    grep -qsF -e "--inhibit-cache --argv0 ${PROGRAMS[0]} " "$root/bin/${PROGRAMS[0]}" ||
+    { say "cannot replace or remove $root (this script did not create it) -> set OVNSWAP_ROOTS to another directory" && return 1; }
+}
+
+remove_root() { require_own_root "$1" && rm -rf "${ROOTS:?}/$1"; }
+
 # Build the root in a work directory and then rename it, so that an incomplete root is never visible.
 build_root() { # build_root SUITE WORK
   local suite=$1 work=$2 uri
@@ -94,7 +105,7 @@ build_root() { # build_root SUITE WORK
   mkdir "$work/root"
   unpack "$work/apt/archives" "$work/root"
   create_wrappers "$work/root" "$ROOTS/$suite"
-  rm -rf "${ROOTS:?}/$suite"
+  remove_root "$suite"
   mv -T "$work/root" "$ROOTS/$suite" || [ -n "$(version "$suite")" ] # A concurrent run may have finished first.
 }
 
@@ -115,6 +126,7 @@ version() { "$ROOTS/$1/bin/${PROGRAMS[0]}" --version 2>/dev/null | sed -nE 's/^(
 
 ensure_root() { # ensure_root SUITE
   if [ -n "$again" ] || [ -z "$(version "$1")" ]; then
+    require_own_root "$1" || return 1
     say "downloading $1"
     build_root_quietly "$1" && [ -n "$(version "$1")" ] || { say "failed to set up $1" && return 1; }
   fi
@@ -138,7 +150,7 @@ done
 status=0
 for suite in "$@"; do
   if [ -n "$remove" ]; then
-    rm -rf "${ROOTS:?}/$suite"
+    remove_root "$suite" || status=1
   else
     ensure_root "$suite" || status=1
   fi

@@ -17,8 +17,15 @@
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 
-WORK=${LAB_CACHE:-/var/cache/ovnswap-kind}
-ROOT=$WORK/trixie
+# LAB_CACHE may contain the user's own files, so this script writes only to a subdirectory. Earlier releases wrote to
+# LAB_CACHE itself, so their Debian root and their daemon's pidfile are still read from there.
+CACHE=${LAB_CACHE:-/var/cache}
+[ "$(basename "$CACHE")" = ovnswap-kind ] && WORK=$CACHE || WORK=$CACHE/ovnswap-kind
+ROOT=$WORK/trixie PIDFILE=$WORK/dockerd.pid
+if [ -n "${LAB_CACHE:-}" ] && [ -x "$CACHE/trixie/usr/bin/kind" ]; then
+  [ -d "$ROOT" ] || ROOT=$CACHE/trixie
+  [ -e "$PIDFILE" ] || PIDFILE=$CACHE/dockerd.pid
+fi
 PACKAGES=systemd-sysv,containerd,runc,containernetworking-plugins,iproute2,iptables,nftables,conntrack,ethtool,socat,kmod,procps
 PACKAGES+=,ca-certificates,busybox-static,catatonit,etcd-server,haproxy,ovn-central,openvswitch-common,kind
 CONTROL_PLANE=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy)
@@ -143,6 +150,7 @@ images() {
 python() {
   local authorities=etc/ssl/certs/ca-certificates.crt
   ! has_image kind.local/python:trixie || return 0
+  mkdir -p "$WORK"
   SCRATCH=$(mktemp -d "$WORK/python.XXXXXX")
   TOP=$SCRATCH/top
   trap 'rm -rf "$SCRATCH"' EXIT
@@ -171,7 +179,7 @@ END
 # Wait until the daemon has exited, because a new daemon cannot start while the old pidfile exists.
 stop() {
   local daemon
-  daemon=$(cat "$WORK/dockerd.pid" 2>/dev/null) && [ "$(cat "/proc/$daemon/comm" 2>/dev/null)" = dockerd ] || return 0
+  daemon=$(cat "$PIDFILE" 2>/dev/null) && [ "$(cat "/proc/$daemon/comm" 2>/dev/null)" = dockerd ] || return 0
   kill "$daemon" && timeout 60 tail --pid="$daemon" -f /dev/null
 }
 
