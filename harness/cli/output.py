@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs.files import contains_cluster_state
 from harness.cli.suggestions import add_cluster_arguments, command_that_reads
 from harness.errors import BadInput, OvnswapError
@@ -98,8 +99,8 @@ def _handle_stdout_errors() -> Iterator[None]:
 def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None:
     """Raise :class:`BadInput` if ``path`` is not writable. Call this before doing any work.
 
-    Also refuse to overwrite a cluster file unless ``replaces_cluster`` is set. Users may expect ``-f`` to read a file,
-    as it does in kubectl.
+    Also refuse to overwrite a kubeconfig, an input of the command, or a cluster file unless ``replaces_cluster`` is
+    set. Users may expect ``-f`` to read a file, as it does in kubectl.
     """
     if path is None:
         return
@@ -108,6 +109,7 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
         why = "the output would overwrite it"
         todo = f"to read it: {read_command}; to save the output, choose another file"
         raise BadInput(f"{path} is a cluster file", why=why, todo=todo)
+    check_not_protected(path)
     if path.is_dir() or not path.parent.is_dir():
         reason = "it is a directory" if path.is_dir() else f"{path.parent} is not a directory"
     elif not os.access(path if path.exists() else path.parent, os.W_OK):
@@ -165,10 +167,16 @@ def write_with_fallback(text: str, path: Path | None, *, folds: bool = False) ->
         print_message(f"note: {error.seen}")
 
 
-def make_directory(directory: Path | None) -> None:
-    """Create the ``--report`` directory before any work is done. Raises :class:`BadInput` if it is not writable."""
+def make_directory(directory: Path | None, file_names: Sequence[str] = ()) -> None:
+    """Create the ``--report`` directory before any work is done.
+
+    Raises :class:`BadInput` if it is not writable, or if one of the reports ``file_names`` would overwrite a kubeconfig
+    or an input of the command.
+    """
     if directory is None:
         return
+    for name in file_names:
+        check_not_protected(directory / name)
     try:
         directory.mkdir(parents=True, exist_ok=True)
         tempfile.TemporaryFile(dir=directory).close()

@@ -97,7 +97,7 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
         todo = "limit it with --runs N or --time-budget 10m, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
     digest = rehearse.check_plan(request)
-    make_directory(options.report)
+    make_directory(options.report, ("report.txt", "report.html", "receipt.json"))
     watcher = _TerminalListener(request.deadline(rehearse.RUNS_END_FRACTION))
     cases = rehearse.prepare_cases(request, watcher)
     print_message(

@@ -48,6 +48,7 @@ from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook
 from harness.addons.runbooks.unreached import UnreachedChanges
+from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
 from harness.cli.inputs.changed_files import check_not_procedure_module, list_affected
 from harness.cli.inputs.files import TextFiles, display_name, plan_as_json
@@ -87,6 +88,8 @@ from harness.util.tagged_text import has_tag
 
 DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "90s"
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
+
+_REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,6 +287,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     check_writable(options.path)
+    if options.job_summary is not None:
+        check_not_protected(options.job_summary)
     if not subjects and options.controller is None:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
     if search_root is not None:
@@ -309,7 +314,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         raise BadInput("--fault has no effect without --controller", todo="remove the option")
     if options.as_is:
         context.exit(_run_as_is(subjects, options))
-    make_directory(options.report)
+    make_directory(options.report, _REPORT_FILES)
     directory = options.corpus or corpus_stage.find_default_corpus()
     settings = GateSettings(
         # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
@@ -520,7 +525,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
     gate_options.reject_options("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
-    make_directory(gate_options.report)
+    make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
     from harness.addons.controllers import campaign as controllers

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from harness.cli._protected_files import check_different_files
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.options.common import FILE, cluster_options, output_options
@@ -59,6 +60,8 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
             why="a journal is stored on the machine that started the run",
             todo="list the runs: ovnswap history",
         )
+    for output_path in filter(None, (path, report)):
+        check_different_files(output_path, journal_file)
     with parsing_file(str(journal_file)):
         events, invalid_lines = read_events(journal_file)
         if invalid_lines:

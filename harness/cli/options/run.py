@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from harness.cli._protected_files import check_journal
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
@@ -121,6 +122,8 @@ class RunOptions:
         params = context.params
         check_writable(params["path"])
         check_writable(params["report"])
+        if params["journal"] is not None:
+            check_journal(params["journal"], (params["path"], params["report"]))
         stops = (bool({"quorum-loss", "no-majority"}.intersection(params["stop_on"])), "finding" in params["stop_on"])
         conditions = StopConditions(params["until"] or "", params["ask"], params["max_stall"] or 0.0, *stops)
         stamp = new_run_stamp()
