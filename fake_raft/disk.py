@@ -190,7 +190,7 @@ class Disk:
         for record in self.records:
             if isinstance(record, EntryRecord):
                 for index in range(record.position, end):
-                    del log[index]
+                    log.pop(index, None)  # The index is missing if the file has a gap.
                 log[record.position] = record.entry
                 end = record.position + 1
         return log

@@ -4,7 +4,8 @@ fake_raft's own commands are plain strings called markers. A real server's comma
 pass through logs, messages and snapshots unparsed and are written back unchanged.
 
 A marker is written as the insertion of a row with that name. The row's UUID is derived from the name, so a retried
-command that commits twice produces one row. This matches the unique index on names in OVN's tables.
+command that commits twice produces one row. This matches the unique index on names in OVN's tables. The retry of an
+overwritten command is a different row, which matters only in :mod:`fake_raft.file_standalone`.
 """
 
 from __future__ import annotations
@@ -67,9 +68,13 @@ def row_uuid(marker: str) -> str:
     return str(uuid.uuid5(ROW_UUID_NAMESPACE, marker))
 
 
-def marker_transaction(marker: str, table: str, column: str) -> str:
-    """Return the JSON transaction that inserts a row named ``marker``, for the ``data`` of a log entry."""
-    return compact_json([None, {table: {row_uuid(marker): {column: marker}}, "_comment": COMMENT}])
+def marker_transaction(marker: str, table: str, column: str, retry: str = "") -> str:
+    """Return the JSON transaction that inserts a row named ``marker``, for the ``data`` of a log entry.
+
+    Each value of ``retry`` gives the row a different UUID.
+    """
+    row = row_uuid(f"{marker}\0{retry}" if retry else marker)
+    return compact_json([None, {table: {row: {column: marker}}, "_comment": COMMENT}])
 
 
 def parse_marker(text: str) -> str | None:
