@@ -101,8 +101,8 @@ def build_disks(spec: ClusterSpec) -> dict[tuple[str, Database], Disk]:
 
 
 def rows(found: Sequence[Disk]) -> tuple[str, ...]:
-    """Return all rows in the snapshots and log entries of the given disks."""
-    entries = (record.entry for disk in found for record in disk.records if isinstance(record, EntryRecord))
+    """Return the rows in the snapshots and logs of the given disks, without the entries that a leader overwrote."""
+    entries = (entry for disk in found for entry in disk.log().values())
     snapshots = (row for disk in found for row in disk.header.data)
     return (*snapshots, *(entry.data for entry in entries if entry.data is not None))
 

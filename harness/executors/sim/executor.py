@@ -208,6 +208,11 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             return Reply(1, UNREACHABLE_MESSAGE)
         return Reply(0, f"simulated/{via}/{database.file}.backup")
 
+    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
+        """Check that :meth:`found_cluster` can convert the same file without losing rows. Change nothing."""
+        machine = self._machine(node)
+        return self._run_on_machine(node, lambda _: machine.check_conversion(database, source or database.file))
+
     def _bootstrap_cluster(self, database: Database, source: str, machine: SimulatedMachine) -> Reply:
         return machine.bootstrap_cluster(database, source)
 

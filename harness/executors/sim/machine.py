@@ -10,6 +10,8 @@ from operator import call
 from fake_kube.runtime import Timer
 from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualClock, check_file
 from fake_raft.disk import CommitRecord
+from fake_raft.file_loading import load
+from fake_raft.file_standalone import copy_entries, find_gap
 from fake_raft.process import Journal
 from harness.cluster import DATABASES, Database, DatabaseCopy
 from harness.cluster.addresses import host_of, raft_address
@@ -233,11 +235,31 @@ class SimulatedMachine(BaseMachine):
             self.wipe(tuple(existing))
         return renamed
 
-    def bootstrap_cluster(self, database: Database, source: str) -> Reply:
-        """Bootstrap a new cluster from the data in the file ``source``, and keep that file under another name."""
-        disk = self.renamed_files.get(source) or self.disks.get(database)
+    def _find_disk(self, database: Database, source: str) -> Disk | None:
+        return self.renamed_files.get(source) or self.disks.get(database)
+
+    def check_conversion(self, database: Database, source: str) -> Reply:
+        """Check that :meth:`bootstrap_cluster` can convert the file ``source`` without losing rows. Change nothing."""
+        disk = self._find_disk(database, source)
         if disk is None or disk.joining:
             return Reply(1, f"ovsdb-tool: {database.file}: not a database that has joined a cluster")
+        if gap := find_gap(disk):
+            return Reply(1, f"{source} has a gap in its log: {gap}")
+        result = load(database_files.rows([disk]))
+        if not result.is_complete:
+            reason = result.error or "a transaction violates a constraint"
+            return Reply(1, f"the standalone copy of {source} does not load completely: {reason}")
+        return Reply(0, "")
+
+    def bootstrap_cluster(self, database: Database, source: str) -> Reply:
+        """Bootstrap a new cluster from the data in the file ``source``, and keep that file under another name.
+
+        Overwritten entries are dropped, and uncommitted entries at the end of the log are kept. Nothing changes if
+        :meth:`check_conversion` fails.
+        """
+        disk, check = self._find_disk(database, source), self.check_conversion(database, source)
+        if disk is None or not check.ok:
+            return check
         if self.full:
             return Reply(1, self._fail_disk_full(database))
         name = f"{database.file}{LAST_COPY}{(disk.header.cid or '')[:ID_DIGITS]}-{len(self.renamed_files) + 1}"
@@ -249,7 +271,10 @@ class SimulatedMachine(BaseMachine):
         return Reply(0, name)
 
     def convert(self, database: Database) -> Reply:
-        """Simulate ``cluster-to-standalone``. The standalone file is represented by the original disk object."""
+        """Simulate ``cluster-to-standalone``. The standalone file is represented by the original disk object.
+
+        The tool accepts overwritten entries and gaps. :meth:`create_from_converted` applies their effects.
+        """
         disk = self.disks.get(database)
         if disk is None or disk.joining:
             return Reply(1, f"ovsdb-tool: {database.file}: not a database that has joined a cluster")
@@ -268,12 +293,19 @@ class SimulatedMachine(BaseMachine):
     def create_from_converted(self, database: Database) -> str:
         """Create a new cluster from a standalone file, as the start script does. Return the error message, or "".
 
+        The new cluster silently lacks every row after the first constraint violation in the file.
+
         If the disk is full, the file is left unchanged, because the backup that precedes the conversion fails (Open
         vSwitch, utilities/ovs-lib.in: create_cluster).
         """
         if self.full:
             return self._fail_disk_full(database)
-        return self.create(database, database_files.rows([self.converted.pop(database)]))
+        disk = self.converted[database]
+        result = load((*disk.header.data, *copy_entries(disk)))
+        if result.error:
+            return f"ovsdb-tool: {result.error}"
+        del self.converted[database]
+        return self.create(database, result.commands)
 
     def copies(self) -> Iterator[DatabaseCopy]:
         """Yield the Raft metadata of each clustered database file on this machine, including renamed files.

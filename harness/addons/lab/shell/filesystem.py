@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from fake_raft import Disk, Process
+from fake_raft.disk import EntryRecord, Record
 from fake_raft.disk import Header as FileHeader
 from fake_raft.file import FileError, read, write
 from fake_raft.file_data import Json, Schema, compact_json, parse_marker, parse_snapshot_markers
+from fake_raft.file_loading import LoadResult, load
 from fake_raft.file_records import serialize_data, serialize_snapshot
+from fake_raft.file_standalone import copy_entries
+from fake_raft.messages import Entry
 from harness.cluster import DATABASES, Database
 from harness.cluster.backup_file import as_standalone
 from harness.executors.sim.machine import SimulatedMachine
@@ -48,8 +53,8 @@ FILE_NOT_FOUND_MESSAGE = "No such file or directory"
 
 def minimal_schema(database: str) -> Schema:
     """Return a minimal OVN schema that covers the rows that the simulation writes."""
-    columns = {"name": {"type": "string"}}
-    text = {"name": database, "version": "0.0.0", "tables": {"Address_Set": {"columns": columns, "isRoot": True}}}
+    table = {"columns": {"name": {"type": "string"}}, "indexes": [["name"]], "isRoot": True}
+    text = {"name": database, "version": "0.0.0", "tables": {"Address_Set": table}}
     return Schema(json.dumps(text))
 
 
@@ -158,7 +163,7 @@ class MachineTree(FileTree):
         if database is None and header is None:
             super().write(path, content)
         elif database is not None:
-            disk, converted = as_disk(content), parse_standalone(content)
+            disk, converted = as_disk(content), _read_standalone(content)
             if disk is None and converted is None:
                 raise NotSimulated("the lab can replace a database file only with another database")
             self._machine.drop(database)
@@ -190,30 +195,64 @@ def as_disk(content: FileContent) -> Disk | None:
     return content if isinstance(content, Disk) else None
 
 
-_STANDALONE_HEADER = re.compile(rb"OVSDB JSON (\d+) [0-9a-f]{40}\n")
+_STANDALONE_HEADER = re.compile(rb"OVSDB JSON (\d+) ([0-9a-f]{40})\n")
 
 
 def to_standalone(disk: Disk) -> bytes:
-    """Return the file that ``cluster-to-standalone`` would create, including uncommitted log entries."""
+    """Return the file that ``cluster-to-standalone`` would create, including uncommitted and overwritten entries."""
     db_schema = minimal_schema(disk.header.name)
-    entries = (entry.data for _, entry in sorted(disk.log().items()) if entry.data is not None)
-    changes = (json.loads(serialize_data(data, db_schema))[1] for data in entries)
+    changes = (json.loads(serialize_data(data, db_schema))[1] for data in copy_entries(disk))
     return as_standalone([*json.loads(serialize_snapshot(disk.header.data, db_schema)), *changes])
 
 
 def parse_standalone(content: FileContent) -> Disk | None:
-    """Parse a standalone database into a Disk that has only a name and rows. Return None for other content."""
+    """Return a Disk with the name of a standalone database and the rows that OVSDB loads from it.
+
+    The rows after the first constraint violation are missing. Return None for other content, and for a file that OVSDB
+    rejects.
+    """
+    disk = _read_standalone(content)
+    if disk is None or _split_records(content)[1] or (result := _load_standalone(disk)).error:
+        return None
+    return Disk(FileHeader(disk.header.name, "", "", None, data=result.commands))
+
+
+def is_loaded_completely(content: FileContent) -> bool:
+    """Return whether ``content`` is a standalone database that OVSDB loads up to its last record."""
+    disk = _read_standalone(content)
+    return disk is not None and not _split_records(content)[1] and _load_standalone(disk).is_complete
+
+
+def _split_records(content: FileContent) -> tuple[list[Any], bool]:
+    """Return the intact records at the start of a standalone file, and whether anything else follows them."""
+    if not isinstance(content, bytes):
+        return [], False
     records, offset = [], 0
-    while isinstance(content, bytes) and (head := _STANDALONE_HEADER.match(content, offset)):
-        offset = head.end() + int(head[1])
-        records.append(json.loads(content[head.end() : offset]))
+    while head := _STANDALONE_HEADER.match(content, offset):
+        end = head.end() + int(head[1])
+        if hashlib.sha1(content[head.end() : end]).hexdigest().encode() != head[2]:
+            break
+        records.append(json.loads(content[head.end() : end]))
+        offset = end
+    return records, offset < len(content)
+
+
+def _load_standalone(disk: Disk) -> LoadResult:
+    return load((*disk.header.data, *copy_entries(disk)))
+
+
+def _read_standalone(content: FileContent) -> Disk | None:
+    """Parse a standalone database into a Disk with one entry for each transaction, even if OVSDB would not load it."""
+    records, _ = _split_records(content)
     if not records:
         return None
     first = compact_json([*records, {}][:2])
     rows = parse_snapshot_markers(first)
     transactions = (compact_json([None, changes]) for changes in records[2:])
-    data = (*((Json(first),) if rows is None else rows), *(parse_marker(text) or Json(text) for text in transactions))
-    return Disk(FileHeader(records[0]["name"], "", "", None, data=data))
+    entries: list[Record] = [
+        EntryRecord(index, Entry(0, parse_marker(text) or Json(text))) for index, text in enumerate(transactions, 1)
+    ]
+    return Disk(FileHeader(records[0]["name"], "", "", None, data=(Json(first),) if rows is None else rows), entries)
 
 
 class Mount(NamedTuple):
