@@ -210,13 +210,16 @@ def handle_vote_reply(s: State, source: str, reply: VoteReply) -> None:
 # -- transfer --------------------------------------------------------------------------------------------------------
 
 
-def transfer_leadership(s: State, choose: int) -> None:
+def transfer_leadership(s: State, choose: int, preferred: str | None = None) -> None:
     """Ask another server to start an election immediately. The caller is responsible for stepping down.
 
-    ``choose`` is a random number that selects among equally suitable servers.
+    ``choose`` is a random number that selects among equally suitable servers. The server ID ``preferred`` overrides
+    that choice if the server is connected.
     """
     target = choose_transfer_target(s, choose) if s.role is LEADER else None
     if target is not None:
+        if preferred is not None and s.route(preferred) is not None:
+            target = preferred
         connection = s.route(target)
         assert connection is not None, "the transfer target must be connected"
         s.send_on(connection, BecomeLeader(s.term))

@@ -228,11 +228,14 @@ class Process:
             return CommandReply(2, "no database by that name")
         return self._run_command(lambda server, now: server.compact(now))
 
-    def transfer_leadership(self) -> CommandReply:
-        """Run ``cluster/failure-test transfer-leadership``. A leader transfers leadership and steps down."""
+    def transfer_leadership(self, preferred: str | None = None) -> CommandReply:
+        """Run ``cluster/failure-test transfer-leadership``. A leader transfers leadership and steps down.
+
+        ``preferred`` is the server ID of the successor, for setting up a scenario. The real command has no such option.
+        """
 
         def transfer(server: Server, now: int) -> Reply:
-            server.transfer_leadership(now, self._pick_target())
+            server.transfer_leadership(now, self._pick_target(), preferred=preferred)
             return 0, "test engaged"
 
         return self._run_command(transfer) if self._running else CommandReply(0, "test engaged")

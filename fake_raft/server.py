@@ -321,14 +321,16 @@ class Server:
         error = replication.compact(self.state)
         return (2, error) if error else (0, "")
 
-    def transfer_leadership(self, now: int, choose: int, *, step_down: bool = True) -> None:
+    def transfer_leadership(
+        self, now: int, choose: int, *, step_down: bool = True, preferred: str | None = None
+    ) -> None:
         """Transfer leadership, as ``cluster/failure-test transfer-leadership`` does.
 
         Pass ``step_down=False`` for ``ovs-appctl exit``, where the leader keeps its role until the process ends.
         """
         self.state.now = now
         if self.state.role is LEADER:
-            elections.transfer_leadership(self.state, choose)
+            elections.transfer_leadership(self.state, choose, preferred)
             if step_down:
                 elections.become_follower(self.state)
 

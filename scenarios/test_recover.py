@@ -7,7 +7,11 @@ import pytest
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.recover import recover
+from harness.procedures.request import PlanRequest
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
+from harness.rehearsal.verdict import Verdict
 from harness.runner.session import last_copies
 from scenarios import support
 
@@ -62,3 +66,23 @@ def test_recover_keeps_every_row_of_last_surviving_copy(ovn: support.ClusterFact
         )
         for node in members:
             assert surviving_rows.get(database, frozenset()) <= (executor.rows(database, node) or frozenset())
+
+
+@pytest.mark.ovn(backends=["sim"])
+@pytest.mark.parametrize(
+    ("procedure", "has_retry", "verdict", "violated"),
+    [
+        ("documented", False, Verdict.DONE, set()),
+        ("documented", True, Verdict.UNSAFE, {"P14"}),
+        ("guarded", True, Verdict.DONE, set()),
+    ],
+)
+def test_only_documented_recovery_loses_rows_after_retried_write(
+    ovn_backend: str, procedure: str, has_retry: bool, verdict: Verdict, violated: set[str]
+) -> None:
+    survivor, *others = ClusterSpec().node_names()
+    history = (("retried-write", survivor),) if has_retry else ()
+    spec = ClusterSpec(begin=(*history, *(("wipe", node) for node in others)))
+    # The documented procedure has no waits of its own, so the operator pauses after each step.
+    summary = single_run.run(Case(PlanRequest(procedure, "recover", ""), spec, pace=15.0), ovn_backend)
+    assert (summary.verdict, {reason.partition(":")[0] for reason in summary.reasons}) == (verdict, violated)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator
+from functools import partial
 
 from fake_kube.runtime import Timer
 from fake_raft import Process, is_idle_leader
+from fake_raft.clients import CommitCallback
 from harness.cluster import DATABASES, Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.client_reads import MonotonicReads
@@ -75,6 +77,10 @@ class SimulatedClient:
         self._timer: Timer | None = None
         self._current: str | None = None
         self._skips_when_idle = False
+        self._retries_writes = False
+        self._is_retrying = False
+        self._pending: tuple[Process, CommitCallback] | None = None
+        """The server and the callback of the last insert that was sent."""
         self._skipped_writes: list[tuple[float, float]] = []
         self._idle_checked_at = (-1, -1)
         """The server and Kubernetes event counts at the last check of whether the cluster is idle."""
@@ -88,6 +94,7 @@ class SimulatedClient:
             return
         self._running, self._stopped = True, None
         self._skips_when_idle, self._idle_checked_at = sparing, (-1, -1)
+        self._retries_writes = self._is_retrying = False
         self._skipped_writes.clear()
         self._nb.clear()
         self._sb.clear()
@@ -98,6 +105,13 @@ class SimulatedClient:
         self._last_write_at = self._last_read_at = self._started - MAX_SKIP_INTERVAL
         self._write()
         self._read()
+
+    def enable_retries(self) -> None:
+        """Retry each failed insert with the same row name, as kube-ovn-controller does, until the next start.
+
+        By default, the client continues with a new name.
+        """
+        self._retries_writes = True
 
     def stop(self) -> History:
         if self._running:
@@ -155,13 +169,18 @@ class SimulatedClient:
         if server is None:
             self._clock.call_after(RETRY_DELAY, self._write)
             return
-        self._serial += 1
-        row = f"m{self._serial}"
-        self._last_write_at = now = self._now()
-        self._current = row
-        self._nb[row] = (now, None)
+        if not self._is_retrying:
+            self._serial += 1
+            self._last_write_at = self._now()
+        self._current = row = f"m{self._serial}"
+        self._nb[row] = (self._last_write_at, None)
         self._timer = self._clock.call_later(WRITE_TIMEOUT, lambda: self._give_up(row))
-        server.execute(row, lambda committed: self._on_write_result(row, committed))
+        if self._is_retrying and row in (server.rows() or ()):
+            self._on_write_result(row, True)  # The unique index rejects the retry, so the first attempt was committed.
+            return
+        done = partial(self._on_write_result, row)
+        self._pending = server, done
+        server.execute(row, done)
 
     def _on_write_result(self, row: str, committed: bool | None) -> None:
         if not self._running or self._current != row:
@@ -170,6 +189,7 @@ class SimulatedClient:
             self._give_up(row)
             return
         now = self._now()
+        self._is_retrying = False
         self._nb[row] = (self._last_write_at, now)
         self._nb_latency = now - self._last_write_at
         self._sb[row] = (now, None)
@@ -179,6 +199,10 @@ class SimulatedClient:
 
     def _give_up(self, row: str) -> None:
         if self._running and self._current == row:
+            if self._retries_writes and self._pending is not None:
+                server, done = self._pending
+                server.disconnect_client(done)  # Otherwise, that server would also retry the insert.
+                self._is_retrying = True
             self._schedule_write(RETRY_DELAY)
 
     def _schedule_write(self, delay: float) -> None:

@@ -24,6 +24,7 @@ from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
 from harness.executors.sim.northd import Northd
 from harness.executors.sim.raft_events import JournalReader
+from harness.executors.sim.retried_write import run_retried_write
 from harness.tape import Tape
 
 POLL_INTERVAL = 2.0
@@ -253,6 +254,11 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     def inject(self, fault: Fault) -> bool:
         self._cached_view = None
         return super().inject(fault)
+
+    def retry_write(self, node: str) -> None:
+        """Leave an overwritten insert and its retry in the nb file of ``node``. See :func:`run_retried_write`."""
+        assert isinstance(self._client, SimulatedClient), "the simulator must use the simulated client"
+        run_retried_write(self, self.machines, self._client, node)
 
     def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
         message_trace.trace_messages(self.machines.world.network, self.now, listen)

@@ -27,6 +27,9 @@ INITIAL_ROWS = 3
 ADDRESS_OFFSET = 100
 """The number that the ``new-address`` fault adds to a node's IP address."""
 
+_MIN_MEMBERS_FOR_ELECTION = 3
+"""The size of the smallest cluster that can elect a leader while one member is partitioned."""
+
 _F = FaultKind
 _RECOVERY_FAULTS = (
     *(
@@ -36,6 +39,7 @@ _RECOVERY_FAULTS = (
     NamedFault("kicked", "the servers are kicked from nb and sb, and the pod keeps restarting"),
     NamedFault("new-address", "the node restarts with a different IP address"),
     NamedFault("node-deleted", "the node is powered off and its Node object is deleted", ((0.0, _F.NODE_DOWN),)),
+    NamedFault("retried-write", "the node loses the nb leadership during a write, which the client then retries"),
 )
 
 INITIAL_FAULTS = {
@@ -138,8 +142,25 @@ def _readdress(lab: LabExecutor, node: str) -> None:
     readdress(node, str(ipaddress.ip_address(old) + ADDRESS_OFFSET))
 
 
+def _retry_write(lab: LabExecutor, node: str) -> None:
+    option = f"--initial-fault retried-write@{node}"
+    retry_write: Callable[[str], None] | None = getattr(lab, "retry_write", None)
+    if retry_write is None:
+        raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim")
+    view = lab.view()
+    members = [name for name, status in view.statuses(Database.NB) if status.is_member]
+    if node not in members or len(members) < _MIN_MEMBERS_FOR_ELECTION or health.all_problems(view):
+        raise BadInput(
+            f"{option}: {node} is not a member of a healthy cluster with at least {_MIN_MEMBERS_FOR_ELECTION} members",
+            why="the other members must elect a new leader",
+            todo="choose a member, and list this fault before the other initial faults",
+        )
+    retry_write(node)
+
+
 _CUSTOM_INJECTORS: dict[str, Callable[..., None]] = {
     "kicked": _kick,
     "node-deleted": lambda lab, node: lab.delete_node(node),
     "new-address": _readdress,
+    "retried-write": _retry_write,
 }

@@ -6,10 +6,12 @@ from contextlib import closing
 
 import pytest
 
+from fake_raft.file_loading import load
+from fake_raft.file_standalone import copy_entries
 from harness import executors
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput
+from harness.errors import BadInput, ExitCode
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS, inject_initial_faults, parse
 from tests.support.cli import error_of, ovnswap
@@ -61,6 +63,30 @@ def test_deleted_node_remains_member():
         view = lab.view()
         assert view.node(SECOND) is None
         assert all(ADDRESS in health.member_hosts(view, database) for database in DATABASES)
+
+
+@pytest.mark.parametrize("node", ClusterSpec().node_names())
+def test_retried_write_leaves_healthy_cluster_with_both_inserts_in_one_file(node):
+    with closing(open_lab_with_fault("retried-write", node)) as lab:
+        assert not health.all_problems(lab.view())
+        loads = {machine.name: load(copy_entries(machine.disks[Database.NB])) for machine in lab.machines}
+        assert [name for name, result in loads.items() if not result.is_complete] == [node]
+        assert len(lab.rows(Database.NB, node) - set(loads[node].commands)) >= 10
+
+
+@pytest.mark.parametrize("options", [("--members", "2"), ("--initial-fault", f"node-loss@{SECOND}")])
+def test_retried_write_is_rejected_unless_cluster_is_healthy_and_can_elect_leader(options):
+    result = ovnswap("status", *options, "--initial-fault", f"retried-write@{SECOND}")
+    assert mentions(error_of(result, BadInput).seen, "retried-write", SECOND)
+
+
+@pytest.mark.parametrize(("procedure", "code"), [("documented", ExitCode.FAILED), ("guarded", ExitCode.OK)])
+def test_rehearse_reports_lost_rows_only_for_documented_recovery(procedure, code):
+    survivor, *others = ClusterSpec().node_names()
+    faults = [f"retried-write@{survivor}", *(f"wipe@{node}" for node in others)]
+    options = [word for fault in faults for word in ("--initial-fault", fault)]
+    result = ovnswap("rehearse", "recover", "--procedure", procedure, "--no-faults", "--pace", "15", *options)
+    assert (result.exit_code, "P14" in result.stdout) == (code, code == ExitCode.FAILED)
 
 
 @pytest.mark.parametrize(
