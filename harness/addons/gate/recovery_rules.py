@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from harness.addons.runbooks.command_table import PLUGIN_RESTORE
+from harness.addons.runbooks.command_table import PLUGIN_RESTORE, UNVERIFIED_FILE
 from harness.addons.runbooks.execution.script_run import ScriptRun
 from harness.addons.runbooks.lint import LintFinding, lint
 from harness.addons.runbooks.reader import Runbook, RunbookStep, UnsimulatedCommand
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps
 
-_RULES = ("HEADER-LEFT", "PLUGIN-RESTORE")
+_RULES = ("HEADER-LEFT", "PLUGIN-RESTORE", "STANDALONE-COPY")
 """The lint rules to apply. They detect hazards that can remain even if the recovery succeeded in the lab.
 
 Any other mistake makes the run itself fail, so it needs no rule.
@@ -27,6 +27,11 @@ def lint_recovery_commands(file: str, run: ScriptRun) -> Iterator[LintFinding]:
     """
     restores = [(number, change) for number, change in enumerate(run.changes, 1) if _RESTORE.search(change.typed)]
     untried = tuple(UnsimulatedCommand(number, change.typed, PLUGIN_RESTORE) for number, change in restores[:1])
+    untried += tuple(
+        UnsimulatedCommand(number, change.typed, UNVERIFIED_FILE)
+        for number, change in enumerate(run.changes, 1)
+        if "cluster-to-standalone" in change.typed
+    )
     # Old Kube-OVN releases save no Raft header files (.hdr), so the lab may have none to delete. Check instead whether
     # any command could have deleted them: by name, by wildcard or recursively.
     handles_headers = any(re.search(r"hdr|\*|\brm -\w*r", request.typed) for request in (*run.calls, *run.changes))

@@ -107,6 +107,8 @@ class Runbook:
     fits: bool = False
     """Whether the runbook can run on this cluster unmodified."""
     way: str = INTERPRETER_METHOD
+    exported_commands: tuple[tuple[int, str], ...] = ()
+    """The line and text of each command in an exported plan. The same step has other commands in another release."""
 
     @property
     def first_unsimulated_line(self) -> int:
@@ -167,7 +169,8 @@ def read_runbook(
     if saved is not None:
         plan, lines, unclear = saved
         written = tuple(RunbookStep(step, *at) for step, at in zip(plan.steps, lines, strict=True))
-        return (Runbook(name, plan.verb, 1, lookup.find_node(view, plan.target.node), written, tuple(unclear), plan),)
+        book = Runbook(name, plan.verb, 1, lookup.find_node(view, plan.target.node), written, tuple(unclear), plan)
+        return (replace(book, exported_commands=plan_export.list_commands(text)),)
     parsed, inferences, uses_responses = _survey(text, name, verb)
     commands = [part for part in parsed if isinstance(part, RunbookCommand)]
     unclear = [part for part in parsed if isinstance(part, UnrecognizedLine)]

@@ -44,7 +44,8 @@ def _read_procedures(
     is ``node`` if given. Otherwise, it is the plan's own target if the lab has a node of that name, or else any
     suitable node.
     """
-    export = plan_export.read_export(source_file.decode(content, name), None) if lab else None
+    text = source_file.decode(content, name)
+    export = plan_export.read_export(text, None) if lab else None
     if export is None:
         return runbook.read_runbook(content, name, view, node, verb=verb)
     plan, lines, unclear = export
@@ -53,7 +54,7 @@ def _read_procedures(
     ]
     node = node or (plan.target.node if view.node(plan.target.node) else candidates[-1])
     procedure = plan_to_runbook(translate_plan(plan, view, node), view, name, [line for line, _ in lines])
-    return (replace(procedure, unclear=tuple(unclear)),)
+    return (replace(procedure, unclear=tuple(unclear), exported_commands=plan_export.list_commands(text)),)
 
 
 @dataclass(frozen=True, slots=True)

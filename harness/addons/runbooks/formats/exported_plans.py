@@ -120,6 +120,13 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
     return plan, at, unclear
 
 
+def list_commands(text: str) -> tuple[tuple[int, str], ...]:
+    """Return (line number, text) for each line of shell code in an exported runbook or script, except comments."""
+    lines = text.splitlines()
+    code = _code_block_lines(lines, 1) if PLAN_MARKER_PATTERN.search(text) else enumerate(lines, 1)
+    return tuple((number, line) for number, line in code if not line.lstrip().startswith("#"))
+
+
 def _build_plan(
     data: Mapping[str, Any],
     steps: Sequence[Step],

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine
 from harness.addons.runbooks.lint import checks
+from harness.addons.runbooks.lint._conversion import check_standalone_conversion
 from harness.addons.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -23,6 +24,7 @@ from harness.addons.runbooks.lint.base import (
 from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.addons.runbooks.reader import Runbook, RunbookStep, suggest_sandbox
 from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.steps import Scale, SetEnv, UpgradeChart
 
 RULES: tuple[Rule, ...] = (
@@ -72,6 +74,7 @@ RULES: tuple[Rule, ...] = (
     build_rule("RETURN-UNSEEN", checks.check_rejoin_confirmed, level=WARNING, verbs=(REPAIR,), hazards=(25,)),
     build_rule("FIRST-MOVED", checks.check_node_ips_order, hazards=(7, 8)),
     *PLAN_RULES,
+    build_rule("STANDALONE-COPY", check_standalone_conversion, level=NOTE, verbs=tuple(PlanVerb)),
 )
 
 NOT_UNDERSTOOD, WILL_FAIL, NOT_TRIED, NO_TIMEOUT = "NOT-UNDERSTOOD", "WILL-FAIL", "NOT-TRIED", "NO-TIMEOUT"
@@ -93,7 +96,7 @@ OMISSION_RULES = ("LABEL-KEPT", "NO-SCALE", "REPLICAS", "NODE-IPS", "CLIENTS-FOR
 
 UNCONDITIONAL_RULES = (
     *("CHART-LATER", "CLIENTS-AT-ONCE", "FILES-WRONG-NODE", "FIRST-MOVED", "LABEL-RETURNS", "MEMBERS-AT-ONCE"),
-    *("NEW-FIRST", "PLUGIN-RESTORE", "SAVED-FOR-WINDOWS", "SLEEP", "STALL", "WRONG-SERVER"),
+    *("NEW-FIRST", "PLUGIN-RESTORE", "SAVED-FOR-WINDOWS", "SLEEP", "STALL", "STANDALONE-COPY", "WRONG-SERVER"),
 )
 """Rules that apply even if a line is not understood, because they check what a recognized command does.
 

@@ -413,6 +413,7 @@ def test_every_rule_is_tested() -> None:
         {rule for rule, _, _ in (*REMOVAL_MISTAKES, *ADDITION_MISTAKES)}
         | BASELINE_RULES
         | {"STALL", "SAVED-FOR-WINDOWS", "RETURN-UNSEEN", "OLD-FILES", "LABEL-RETURNS", "PLUGIN-RESTORE"}
+        | {"STANDALONE-COPY"}  # See test_lint_conversion.py.
     )
     assert tested == ({rule.id for rule in RULES} - {rule.id for rule in PLAN_RULES}) | {"NOT-UNDERSTOOD"}
 

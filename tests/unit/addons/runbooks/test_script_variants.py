@@ -95,7 +95,7 @@ def test_header_rule_applies_to_recovery_that_lint_can_only_run(
     tmp_path: Path, first_line: str, headers: str, expected: list[tuple[str, int]]
 ) -> None:
     text = build_recovery(first_line, f"ovnnb_db.db ovnsb_db.db{headers}")
-    assert lint(tmp_path / "rebuild.sh", text, *OLD_RELEASE) == (ExitCode.OK, expected)
+    assert lint(tmp_path / "rebuild.sh", text, *OLD_RELEASE) == (ExitCode.OK, [*expected, ("STANDALONE-COPY", 4)])
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_header_rule_applies_to_recovery_that_lint_can_only_run(
 def test_plugin_restore_is_recognized_with_cluster_file(tmp_path: Path, command: str) -> None:
     (cluster := tmp_path / "cluster.txt").write_text(POD_TABLE + NODE_TABLE + NB + SB)
     result = lint(tmp_path / "restore.sh", f"sleep 10\n{command}", str(cluster), *OLD_RELEASE)
-    assert result == (ExitCode.OK, [("PLUGIN-RESTORE", 2)])
+    assert result == (ExitCode.OK, [("PLUGIN-RESTORE", 2), ("STANDALONE-COPY", 2)])
 
 
 def test_lint_prints_each_assumption_once(tmp_path: Path) -> None:
