@@ -1,7 +1,7 @@
 """Record the fixtures of a release: ``python -m tests.support.record_release COMMIT``.
 Needs Git history and ovsdb-tool.
 
-The release's own code writes the plans, a journal and an exported runbook. Never edit the results by hand.
+The release's own code writes the plans, a journal, an exported runbook and a script. Never edit the results by hand.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ for name, words in plans.items():
     assert result.exit_code == 0, result.output
 remove = [*plans["remove"].split(), "--backend", "sim"]
 CliRunner().invoke(cli, ["plan", *remove, "-o", "md", "-f", "plan.md"])
+CliRunner().invoke(cli, ["plan", *remove, "-o", "sh", "-f", "plan.sh"])
 CliRunner().invoke(cli, ["apply", *remove, "--journal", "journal.jsonl"])
 """
 STRING_MAP = {"type": {"key": "string", "value": "string", "min": 0, "max": "unlimited"}}

@@ -86,3 +86,17 @@ def test_exported_runbook_of_earlier_release_passes_lint_and_rehearsal(
     page = str(saved(commit, "remove").with_name("plan.md"))
     assert "0 errors, 0 warnings" in ovnswap("lint", page).stdout
     assert ovnswap("rehearse", page, "--calm").exit_code == ExitCode.OK
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
+def test_export_without_cluster_check_is_still_recognized(saved: Callable[[str, str], Path], name: str) -> None:
+    plan = saved("ea76eb52", "remove")
+    export = plan.with_name(name)
+    assert "config view" not in export.read_text(encoding="utf-8")
+    assert "0 errors, 0 warnings" in ovnswap("lint", str(export)).stdout
+    rehearsal = ovnswap("rehearse", str(export), "--runs", "2", "--jobs", "1", "-o", "json")
+    assert rehearsal.exit_code == ExitCode.OK, rehearsal.output
+    assert json.loads(rehearsal.stdout)["planDigest"] == json.loads(plan.read_text(encoding="utf-8"))["digest"]
+    gate = ovnswap("gate", str(export), "--runs", "2", "--jobs", "1")
+    assert gate.exit_code == ExitCode.OK, gate.output
