@@ -5,6 +5,103 @@ fail() { say "NOT DONE: $*"; exit 1; }
 # callers do not mistake a failed query for an empty result.
 query_failed() { echo "$*"; exit 1; }
 
+# pin_cluster [UID]: copy the current kubeconfig context to a private file, and
+# verify that it leads to the plan's cluster. All steps use that copy, so a
+# context switch or an edit of the kubeconfig cannot redirect them.
+pin_cluster() {
+  unpin_cluster
+  trap unpin_cluster EXIT
+  # In a pod, kubectl needs no context, and --minify would fail.
+  pinned_context=$(kubectl config current-context 2>/dev/null </dev/null) ||
+    pinned_context=''
+  if ovnswap_kubeconfig=$(mktemp) && kubectl config view --flatten \
+    ${pinned_context:+--minify} >"$ovnswap_kubeconfig" </dev/null; then
+    verified_uid=$(pinned identify_cluster "$1") || verified_uid=''
+  else
+    say 'NOT DONE: failed to copy the kubeconfig (mktemp or kubectl config' \
+      'view failed) -> fix the error above, then run the script again'
+  fi
+  if [ -z "$verified_uid" ]; then
+    unpin_cluster
+    case $- in *i*) return 1 ;; esac
+    exit 1
+  fi
+  say "cluster: $verified_uid (context ${pinned_context:-not set})"
+  # A recovery replaces the Raft cluster IDs, so resuming it requires the UID.
+  [ -n "$plan_uid" ] || [ -z "$1$is_recovery" ] || resume_uid=$verified_uid
+}
+unpin_cluster() {
+  [ -z "$ovnswap_kubeconfig" ] || rm -f "$ovnswap_kubeconfig"
+  ovnswap_kubeconfig='' verified_uid=''
+}
+# pinned COMMAND...: run COMMAND with the copy of the kubeconfig. Plugins such
+# as kubectl ko inherit it, and a shell that the script is pasted into does not.
+pinned() (
+  trap 'exit 1' HUP INT TERM
+  [ -n "$ovnswap_kubeconfig" ] || exit 1
+  export KUBECONFIG="$ovnswap_kubeconfig"
+  "$@"
+)
+# query_uid: print the UID of the kube-system namespace, or fail.
+query_uid() (
+  found=$(k get namespace kube-system -o 'jsonpath={.metadata.uid}') &&
+    printf '%s\n' "$found" | grep -Ex '[A-Za-z0-9-]+'
+)
+# require_uid: like query_uid, but retry while the API server is unavailable.
+require_uid() (
+  for delay in 3 3 3 3 3; do
+    query_uid && exit 0
+    sleep "$delay"
+  done
+  query_uid || fail 'cannot verify the cluster (failed to read the UID of the' \
+    'kube-system namespace) -> check the connection, your credentials and' \
+    'your permission to get that namespace, then run the script again'
+)
+wrong_cluster() {
+  fail "wrong cluster (context ${pinned_context:-not set}: $*)" \
+    '-> select the right context with kubectl config use-context, then run' \
+    'the script again'
+}
+# identify_cluster [UID]: print the cluster's UID if the plan is for this
+# cluster. If the plan has no UID, a server must report one of the plan's Raft
+# cluster IDs. The operator's UID decides only if those IDs cannot.
+identify_cluster() (
+  found=$(require_uid) || exit
+  [ "${1:-$found}" = "$found" ] || wrong_cluster "the UID is $found, not $1"
+  # ovnswap lab sets this variable, so that any script can be practiced there.
+  case $found in "$plan_uid" | "$OVNSWAP_LAB_UID") echo "$found"; exit ;; esac
+  [ -z "$plan_uid" ] || wrong_cluster "the UID is $found, not $plan_uid"
+  id='' cause='the input of the plan has neither a UID nor Raft cluster IDs'
+  if [ -n "$raft_ids" ]; then
+    cause='no server reports a Raft cluster ID'
+    for id in $(for db in nb sb; do ask "$db"; done |
+      awk '/^Cluster ID: [0-9a-f]+ [(]/ { print substr($4, 2, 36) }'); do
+      case " $raft_ids " in *" $id "*) echo "$found"; exit ;; esac
+      cause="the Raft cluster ID $id is not in the plan"
+    done
+    [ -z "$id" ] || [ -n "$is_recovery" ] || wrong_cluster "$cause"
+  fi
+  [ -z "$1" ] || { echo "$found"; exit; }
+  fail "cannot verify the cluster ($cause) -> get the UID of the intended" \
+    'cluster with kubectl --context NAME get namespace kube-system -o' \
+    "'jsonpath={.metadata.uid}', then run: sh $script $next UID"
+)
+# verify_cluster: fail unless kubectl still reaches the verified cluster.
+verify_cluster() (
+  [ -n "$verified_uid" ] || fail 'the cluster is not verified (pin_cluster' \
+    'failed or was skipped) -> paste the script again from its start'
+  found=$(pinned require_uid) || exit
+  [ "$found" = "$verified_uid" ] ||
+    wrong_cluster "the UID is now $found, not $verified_uid"
+)
+# restrict_to_cluster COMMAND: print COMMAND with a guard, because the operator
+# runs it in a shell whose kubectl may point to another cluster.
+restrict_to_cluster() {
+  printf 'if [ "$(%s %s)" = %s ]; then %s; else echo wrong cluster; fi\n' \
+    'kubectl get namespace kube-system' "-o 'jsonpath={.metadata.uid}'" \
+    "'${verified_uid:-unknown}'" "$1"
+}
+
 # pods [stopped]: print NAME|NODE|IP|PHASE|READY|SINCE|DELETED|NODE_IPS for each
 # ovn-central pod. An empty list is an error unless the argument is given.
 pods() (
@@ -271,7 +368,8 @@ check_strategy() (
   case $found in 0/1 | 0%/1) exit 0 ;; esac
   patch='"rollingUpdate":{"maxSurge":0,"maxUnavailable":1}'
   patch="{\"spec\":{\"strategy\":{\"type\":\"RollingUpdate\",$patch}}}"
-  say "Fix: kubectl patch deployment ovn-central -n $ns -p '$patch'"
+  fix="kubectl patch deployment ovn-central -n $ns -p '$patch'"
+  say "Fix: $(restrict_to_cluster "$fix")"
   fail "maxSurge/maxUnavailable of ovn-central is $found, and must be 0/1"
 )
 # damaged [IP...]: print the storage errors of all servers except those at the
@@ -305,7 +403,7 @@ labelled() (
   have=$(echo "$have" | tr ' ' '\n' | sort | tr '\n' ' ')
   [ "$have" = "$(printf '%s\n' "$@" | sort | tr '\n' ' ')" ] && exit 0
   say 'Create a new plan, and include the output of this command as input:'
-  say '  kubectl get node -o wide --show-labels'
+  say "  $(restrict_to_cluster 'kubectl get node -o wide --show-labels')"
   fail "the nodes with the label $label do not match the plan: $have"
 )
 # set_label NODE EXPECTED...: add the label, then verify the labeled nodes.
@@ -798,6 +896,8 @@ person() (
     [ "$answer" != go ] || exit 0
   done
 )
+# person_runs TEXT COMMAND: ask the operator to run a kubectl command.
+person_runs() { person "$1: $(restrict_to_cluster "$2")"; }
 # Run the command in $1, then ask the operator to wait for the condition
 # in $2.
 typed() { say "+ $1" && eval "$1" && person "Wait until $2"; }
@@ -812,8 +912,8 @@ step() {
   title=$2
   shift 2
   say "step $next: $title"
-  note running
-  "$@" && next=$((next + 1)) && return 0
+  verify_cluster && { note running; pinned "$@"; } &&
+    next=$((next + 1)) && return 0
   stopped $?
   case $- in *i*) return 1 ;; esac
   exit 1
@@ -828,14 +928,17 @@ stopped() {
   if [ "$1" = 3 ]; then
     say "STOPPED at step $next. Run ovnswap status, then create a new plan."
   else
-    case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac
-    say "STOPPED at step $next. To continue, run: sh $script $next"
+    say "STOPPED at step $next. To continue, run:" \
+      "sh $script $next${resume_uid:+ $resume_uid}"
   fi
 }
 # note STATE: record progress on the Lease ovnswap, as ovnswap apply does, so
 # that ovnswap status can show it. The records of other runs are kept.
 note() (
-  [ -n "$changes" ] || exit 0
+  [ -n "$changes" ] && [ -n "$verified_uid" ] || exit 0
+  export KUBECONFIG="$ovnswap_kubeconfig"
+  # Before a step runs, the cluster has just been verified.
+  [ "$1" = running ] || [ "$(query_uid)" = "$verified_uid" ] || exit 0
   path="{.metadata.annotations['ovnswap/runs']}"
   runs=$(k get lease ovnswap -o "jsonpath=$path") ||
     kubectl -n "$ns" create -f - <<END || exit 0 # Keep unread records.

@@ -22,6 +22,7 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import estimate_durations, format_minutes
+from harness.report._cluster_identity import ClusterIdentity
 from harness.report.plan_commands import CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.text import check_lines
@@ -53,6 +54,9 @@ def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
                 )
             ]
         out += [""]
+    identity = ClusterIdentity.from_plan(plan, view)
+    out += ["### Verify the cluster", "", "\n\n".join(identity.describe_check()), ""]
+    out += ["```bash", *identity.format_check(), "```", ""]
     out += [plan_marker(plan), ""]
     commands, undo = step_commands(plan.steps, view), rollback_commands(plan.steps, view)
     steps = zip(rows, commands, compute_safe_points(plan.steps), undo, strict=True)

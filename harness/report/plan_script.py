@@ -14,12 +14,14 @@ from functools import cache
 from importlib import resources
 
 from harness.cluster import CENTRAL, ClusterView, Fact
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, PlanPhase, RollNextPod, Step
+from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, PlanPhase, RollNextPod, Step, StopCentral
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
+from harness.report._cluster_identity import ClusterIdentity
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
@@ -31,6 +33,12 @@ _USAGE = (
     "sh plan.sh      Run the plan. The script asks for confirmation before each",
     "                phase, verifies each step and stops if a check fails.",
     "sh plan.sh 9    Resume at step 9 after the script stopped there.",
+    "sh plan.sh 1 UID",
+    "                Name the cluster by the UID of its kube-system namespace. The",
+    "                script asks for this if it cannot identify the cluster.",
+    "",
+    "The script pins the current kubeconfig context, and verifies the cluster",
+    "before each step. Check your context before you copy an undo command.",
     "",
     "You can also paste it into bash, either whole or the functions first and then",
     "one step at a time. A step that is out of order does not run.",
@@ -42,6 +50,7 @@ _SHELL_FUNCTION_PATTERN = re.compile(
 _COMMENT_OR_QUOTED = re.compile(r"^ *#.*\n|(?:(?<!\w)|(?<=-F))'[^']*'", re.MULTILINE)
 _FUNCTION_CALL_PATTERN = re.compile(r"(?<![-$/={.\w\"])(?<!rollout )\w+(?![-=/\w])")
 REQUIRED_FUNCTIONS = ("step", "phase", "note")
+_PIN_CALL = 'pin_cluster "$2"'
 
 
 def render_script(
@@ -78,17 +87,37 @@ def render_script(
     record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     commands = step_calls(plan.steps, view)
-    helpers = required_functions(commands, can_split_leaders=bool(isolated_addresses(plan.steps)))
-    body = [helpers, *variable_assignments(plan.steps, view), *record]
-    body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
+    helpers = required_functions((*commands, _PIN_CALL), can_split_leaders=bool(isolated_addresses(plan.steps)))
+    # The other variables may be looked up in the cluster, so they are set after it has been verified.
+    namespace, *variables = variable_assignments(plan.steps, view)
+    body = [helpers, namespace, *_identity_assignments(plan, view), *record]
+    body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", "next=${1:-1}"]
+    body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     commands = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, commands, strict=True))
     body += _step_lines(rows, commands, rollback_commands(plan.steps, view), durations)
-    body.append(
-        f"""[ "$next" -le {len(rows)} ] || {{ next=$steps; note done; say 'All {len(rows)} steps are done.'; }}"""
-    )
+    body += [
+        f'[ "$next" -le {len(rows)} ] ||',
+        f"  {{ next=$steps; note done; unpin_cluster; say 'All {len(rows)} steps are done.'; }}",
+    ]
     text = "\n".join(body)
     usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "")]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
+
+
+def _identity_assignments(plan: Plan, view: ClusterView) -> list[str]:
+    """Return the assignments that identify the plan's cluster.
+
+    They also reset the result of the check, which may be left over from another script in the same interactive shell.
+    """
+    identity = ClusterIdentity.from_plan(plan, view)
+    # Some repairs also stop every server, so the Raft cluster IDs are unavailable when the script is resumed.
+    stops_servers = any(isinstance(step, StopCentral) for step in plan.steps)
+    is_recovery = "yes" if plan.verb == PlanVerb.RECOVER or stops_servers else ""
+    return [
+        f"plan_uid={word(identity.uid)} is_recovery={word(is_recovery)}",
+        "raft_ids='' verified_uid='' resume_uid=''",
+        *(f'raft_ids="$raft_ids "{word(known)}' for known in (() if identity.uid else identity.raft_ids)),
+    ]
 
 
 def _step_lines(
@@ -134,6 +163,8 @@ def _manual_call(step: Step, lines: Sequence[CommandLine], view: ClusterView) ->
         where = lines[0].manual_reason
         return f"person {word(f'{where[0].upper()}{where[1:]}, run:  {command}')}"
     if by_hand := next((line.manual_reason for line in lines if line.manual_reason), ""):
+        if "kubectl" in command:
+            return f"person_runs {word(by_hand)} {word(command)}"
         return f"person {word(f'{by_hand}: {command}')}"
     return f"typed {word(command)} {word(step.done_when(view))}"
 
@@ -184,12 +215,12 @@ def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
     else:
         pieces = re.findall(r".{1,60}", NODE_LABEL_TEMPLATE)
         lines += [f"placing{'=' if not index else '=$placing'}'{item}'" for index, item in enumerate(pieces)]
-        lines.append('label=$(k get deployment ovn-central -o "go-template=$placing" |')
+        lines.append('label=$(pinned k get deployment ovn-central -o "go-template=$placing" |')
         lines.append("  tr ' ' , | sed 's/,$//')")
         lines += [] if any(isinstance(step, ForgetNode) for step in steps) else ["looked_up=yes"]
     if view.knows(Fact.DIRECTORY):
         lines.append(f"directory={word(view.directory)}")
     else:
         path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
-        lines += [f"path='{path}'", f'directory=$(k get deployment {CENTRAL} -o "jsonpath=$path")']
+        lines += [f"path='{path}'", f'directory=$(pinned k get deployment {CENTRAL} -o "jsonpath=$path")']
     return [clean(line) if not line.startswith(" ") else line for line in lines]

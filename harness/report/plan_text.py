@@ -11,6 +11,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.steps import CONTROLLER, PlanPhase, SetEnv, Step
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
+from harness.report._cluster_identity import ClusterIdentity
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,
@@ -58,15 +59,21 @@ def plan_lines(
     next_commands: Sequence[str] = (),
     *,
     details: bool = False,
+    identity: ClusterIdentity | None = None,
 ) -> list[StyledLine]:
     """Format the header, the steps grouped by phase, and the digest.
 
     For a refused plan, return only the header unless ``details`` is set. ``commands`` are printed below their steps.
     ``lab`` names the lab that the plan is for, if any, and ``next_commands`` lists the commands to run next.
+    If ``identity`` is given, the check for that cluster precedes the steps.
     """
     lines = header_lines(plan, rows, durations, lab, next_commands, details=details)
     if plan.refusals and not details:
         return lines
+    if identity is not None:
+        lines += [StyledLine(""), StyledLine("VERIFY THE CLUSTER", "phase")]
+        lines += [StyledLine(line) for text in identity.describe_check() for line in wrap_text(text)]
+        lines += [StyledLine(INDENT + line, "command") for line in identity.format_check()]
     lines += [
         StyledLine(""),
         *_step_table(rows, durations, commands, as_is=plan.procedure == ProcedureName.DOCUMENTED),

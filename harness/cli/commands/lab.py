@@ -293,7 +293,8 @@ def _run_practice_session(
         # Make ovnswap commands in the lab's shell use the lab, even if the user's environment selects another cluster.
         # An empty value counts as unset.
         variables = {"BACKEND": "kube", "CONTEXT": KUBECONFIG_NAME, "KUBECONFIG": "", "NAMESPACE": ""}
-        variables["ALLOW_CLUSTER"] = server.cluster_uid()
+        # An exported script accepts the cluster in OVNSWAP_LAB_UID, even if its plan is for another cluster.
+        variables["ALLOW_CLUSTER"] = variables["LAB_UID"] = server.cluster_uid()
         environment = surroundings.build_environment(folder, speed, os.environ)
         environment |= {f"OVNSWAP_{name}": value for name, value in variables.items()}
         code = _run(command or _shell_command(folder, environment), environment)

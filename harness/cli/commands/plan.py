@@ -24,6 +24,7 @@ from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import estimate_durations
 from harness.report import json_data as data
+from harness.report._cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
@@ -180,8 +181,16 @@ def _format_plan(
     )
     lines = [*(StyledLine(line, "warning") for line in example_notice), *([StyledLine("")] if example_notice else [])]
     if steps or step_commands or details:
+        identity = ClusterIdentity.from_plan(new_plan, snapshot.view) if step_commands else None
         lines += plan_lines(
-            new_plan, rows, step_commands, times, source.lab_description, next_commands, details=details
+            new_plan,
+            rows,
+            step_commands,
+            times,
+            source.lab_description,
+            next_commands,
+            details=details,
+            identity=identity,
         )
     else:
         lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands)

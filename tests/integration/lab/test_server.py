@@ -97,7 +97,9 @@ def test_lab_runs_command_with_lab_environment_and_returns_its_exit_code(
     assert "OVNSWAP_LAB=" in environment
     assert "OVNSWAP_BACKEND=kube\n" in environment, "ovnswap commands in the shell must target the lab"
     assert "OVNSWAP_CONTEXT=ovnswap-lab\n" in environment
-    assert re.search(r"(?m)^OVNSWAP_ALLOW_CLUSTER=[0-9a-f-]{36}$", environment)
+    uid = re.search(r"(?m)^OVNSWAP_ALLOW_CLUSTER=([0-9a-f-]{36})$", environment)
+    assert uid
+    assert f"OVNSWAP_LAB_UID={uid[1]}\n" in environment, "exported scripts must accept the lab"
     assert list((tmp_path / "ovnswap" / "labs").iterdir()) == [], "the lab's token must be deleted on exit"
 
 

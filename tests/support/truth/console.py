@@ -123,6 +123,10 @@ class ExtendedShell(OperatorShell):
         match names:
             case ["version"]:
                 call.say("Client Version: v1.32.3\nServer Version: v{}.{}.0\n".format(*lab.versions.kubernetes))
+            case ["config", "current-context"]:
+                call.say("lab\n")
+            case ["config", "view"]:
+                call.say("current-context: lab\n")
             case ["logs" | "cp" | "describe", *_]:
                 pass
             case ["exec", "--", *_]:  # The pod lookup found nothing, because the new leader has no label yet.

@@ -37,6 +37,8 @@ PAYLOADS = {
     "markup": "x--></code><script>touch</script>```\n```bash\ntouch hit\n",
 }
 STEP = """
+pin_cluster() { :; }
+pinned() { "$@"; }
 phase() { :; }
 step() { [ "$2" != typed ] || eval "$3"; }
 """
@@ -103,7 +105,7 @@ def plans(payload: str) -> list[tuple[Plan, ClusterView]]:
 
 STUBBED_PROGRAMS = (
     *("helm", "rm", "mv", "cp", "ln", "sleep", "grep", "systemctl", "crictl", "ovsdb-tool", "ovsdb-server"),
-    *("ovs-appctl", "ovn-sbctl"),
+    *("ovs-appctl", "ovn-sbctl", "mktemp"),
 )
 
 

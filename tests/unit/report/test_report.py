@@ -20,6 +20,7 @@ from harness.errors import BadInput, ExitCode, Refused
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
+from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
@@ -45,6 +46,7 @@ from tests.support.pseudo_terminal import TerminalProgram
 from tests.support.views import Cluster, healthy, names_of, page_cluster
 
 A, B, C, D, E = names_of(5)
+UID = "05de1ec7-5def-53a3-a5e6-51b31e0ad1ab"
 PLANS = {
     "documented remove": (healthy(3), lambda view: documented.remove(view, B)),
     "documented add": (healthy(3, 1), lambda view: documented.add(view, D)),
@@ -65,7 +67,7 @@ def plan_and_view(name: str) -> tuple[Plan, ClusterView]:
 
 def script_of(name: str) -> str:
     plan, view = plan_and_view(name)
-    return render_script(plan, plan.forecast(view), view)
+    return render_script(replace(plan, bound=ClusterFingerprint.from_view(view, UID)), plan.forecast(view), view)
 
 
 every_plan = pytest.mark.parametrize("name", PLANS)
@@ -165,12 +167,19 @@ def test_script_and_runbook_name_their_lab() -> None:
 
 @pytest.fixture
 def kubectl(tmp_path: Path) -> Path:
-    """Return a directory with stubs for ``kubectl`` and ``rm`` that log their arguments."""
+    """Return a directory with stubs for ``kubectl`` and ``rm`` that log their arguments.
+
+    The stubs do not log the commands that pin and verify the cluster.
+    """
+    cluster_check = f'case $* in config* | "-f "*/pinned) exit ;; *metadata.uid*) echo {UID}; exit ;; esac'
     tools = tmp_path / "tools"
     tools.mkdir()
     for tool in ("kubectl", "rm"):
-        (tools / tool).write_text(f'#!/bin/sh\nprintf "%s\\n" "{tool} $*" >>{tmp_path}/asked\necho ovn-central-1\n')
+        log = f'printf "%s\\n" "{tool} $*" >>{tmp_path}/asked'
+        (tools / tool).write_text(f"#!/bin/sh\n{cluster_check}\n{log}\necho ovn-central-1\n")
         (tools / tool).chmod(0o755)
+    (tools / "mktemp").write_text(f"#!/bin/sh\necho {tmp_path}/pinned\n")
+    (tools / "mktemp").chmod(0o755)
     return tools
 
 
@@ -283,7 +292,7 @@ def test_runbook_has_checkbox_and_code_block_for_every_step(name: str) -> None:
 def test_runbook_of_documented_plan_has_its_commands() -> None:
     view = page_cluster().view()
     plan = documented.remove(view, "kube-ovn-control-plane2")
-    blocks = re.findall(r"```bash\n(.*?)\n```", render_runbook(plan, plan.forecast(view), view), re.DOTALL)
+    _cluster_check, *blocks = re.findall(r"(?s)```bash\n(.*?)\n```", render_runbook(plan, plan.forecast(view), view))
     assert "\n".join(blocks).splitlines() == [line for step in plan.steps for line in step.commands(view)]
 
 

@@ -25,6 +25,7 @@ from harness.addons.runbooks.formats.edited_commands import (
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Step, from_dict
+from harness.report._cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
 
 PLAN_MARKER_PATTERN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
@@ -83,7 +84,7 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
     The result holds the plan, the line number and title of each step, and the invalid lines. The plan's nodes are
     checked against the cluster only if ``view`` is given.
     """
-    lines = [line.rstrip() for line in text.splitlines()]
+    lines = [line.rstrip() for line in remove_cluster_check(text).splitlines()]
     head = next((match for line in lines if (match := PLAN_MARKER_PATTERN.fullmatch(line))), None)
     if head is None:
         return _read_script(text, view)
@@ -93,9 +94,9 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
     sections = [number for number, line in enumerate(lines) if line.startswith("## ")]
     head_lines = _code_block_lines(lines[: sections[0]] if sections else lines, 1)
     unclear += [
-        UnrecognizedLine(*entry, "only the exported helper functions before the first step")
+        UnrecognizedLine(*entry, "only the exported cluster check or helper functions before the first step")
         for entry in head_lines
-        if not _HELPER_FUNCTION_PATTERN.match(entry[1])
+        if entry[1] and not _HELPER_FUNCTION_PATTERN.match(entry[1])
     ]
     if not sections:
         unclear.append(

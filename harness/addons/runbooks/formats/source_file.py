@@ -12,6 +12,7 @@ from pathlib import Path
 from harness.addons.cmdline import bash_grammar as grammar
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.errors import BadInput
+from harness.report._cluster_identity import remove_cluster_check
 from harness.util.bounded_read import MIB, read_bounded
 from harness.util.phrases import count_noun
 from harness.util.terminal_text import decode_text
@@ -83,7 +84,10 @@ def is_complete_command(text: str) -> bool:
 
 
 def decode(data: bytes, name: str) -> str:
-    """Decode a runbook. Raise :class:`BadInput` if it is empty, too large or not text, or has an overlong line."""
+    """Decode a runbook. Raise :class:`BadInput` if it is empty, too large or not text, or has an overlong line.
+
+    The cluster check of ``ovnswap plan`` is removed from a document, because it would reject every lab.
+    """
     if len(data) > MAX_RUNBOOK_BYTES:
         raise BadInput(
             f"{name} is larger than {MAX_RUNBOOK_BYTES >> 20} MiB", todo="pass a runbook document or a script"
@@ -104,7 +108,7 @@ def decode(data: bytes, name: str) -> str:
         if len(part) > MAX_LINE_BYTES:
             raise BadInput(f"{name}:{number}: the line is longer than {MAX_LINE_BYTES} bytes", todo="split the line")
     try:
-        return decode_text(data).replace("\r\n", "\n").replace("\0", "")
+        text = decode_text(data).replace("\r\n", "\n").replace("\0", "")
     except UnicodeDecodeError as error:
         if b"\0" in data:
             raise NotARunbook(
@@ -112,6 +116,7 @@ def decode(data: bytes, name: str) -> str:
             ) from None
         line = data[: error.start].count(b"\n") + 1
         raise BadInput(f"{name}:{line}: invalid UTF-8 at byte {error.start}", todo="save the file as UTF-8") from None
+    return text if is_shell(text, name) else remove_cluster_check(text)
 
 
 def find_encoding_problem(data: bytes, text: str, name: str) -> tuple[int, str] | None:

@@ -104,6 +104,8 @@ def single_edits(text: str) -> Iterator[str]:
         inside ^= line.startswith("```")
         if inside and not line.startswith("```") and line not in lines[:index]:
             changed = (re.sub(r"\d(?=\D*$)", "7", line), re.sub(r"[a-z](?=[^a-z]*$)", "Q", line))
+            if line.startswith("  -e "):  # The cluster check may name any cluster, so another ID is a valid edit.
+                changed = changed[1:]
             for replacement in {"", line[: len(line) // 2], *changed} - {line}:
                 yield "\n".join([*lines[:index], replacement, *lines[index + 1 :]])
 
