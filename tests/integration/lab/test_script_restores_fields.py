@@ -20,6 +20,7 @@ UNAVAILABLE = sandbox.unavailable_reason()
 DEPLOYMENT = "deployment ovn-central -n kube-system"
 PROLOGUE = f"""
 person() {{ :; }}
+pinned() ( "$@" ) # With a copy of the kubeconfig, the sandbox would use the much slower real kubectl.
 next=1
 kubectl patch {DEPLOYMENT} -p '{{"spec":{{"minReadySeconds":45}}}}'
 """
