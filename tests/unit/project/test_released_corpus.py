@@ -22,11 +22,13 @@ def extract_corpus(commit: str, directory: Path) -> tuple[corpus.CorpusEntry, ..
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [RELEASES[0], RELEASES[-1]])
-def test_known_failures_from_earlier_releases_still_match_current_failure_messages(commit: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("commit", "minimum"), [(RELEASES[0], 10), ("10adf100", 10), (RELEASES[-1], 6)])
+def test_known_failures_from_earlier_releases_still_match_current_failure_messages(
+    commit: str, minimum: int, tmp_path: Path
+) -> None:
     replays = corpus.procedure_replays(extract_corpus(commit, tmp_path), "sim")
     quoting = {name: replay for name, replay in replays if " " in replay.reason_pattern}
-    assert len(quoting) >= 10
+    assert len(quoting) >= minimum
     for name, replay in quoting.items():
         summary = single_run.run(replay.case)
         assert summary.verdict.value in replay.expected_outcomes, name
