@@ -131,7 +131,7 @@ class Executor(Protocol):
         """
 
     def backup(self, database: Database, via: str) -> Reply:
-        """Back up the database to a standalone file. The reply contains the path."""
+        """Back up the database to a standalone file that OVSDB loads completely. The reply contains the path."""
 
     def label_node(self, node: str, key: str, value: str | None) -> None:
         """Set a label, or remove it when ``value`` is None."""
@@ -169,9 +169,9 @@ class Executor(Protocol):
     def found_cluster(self, database: Database, node: str, source: str = "") -> Reply:
         """Bootstrap a single-server cluster from the file of ``database`` on ``node``, whose server must be stopped.
 
-        ``source`` selects another file in the same directory. This runs ``ovsdb-tool cluster-to-standalone`` and
-        ``create-cluster``. The old file is preserved under a second name before the new file replaces it. The reply
-        contains that name.
+        ``source`` selects another file in the same directory. The file is converted by Raft's rules, and nothing is
+        changed unless OVSDB loads the whole result. The old file is preserved under a second name before the new file
+        replaces it. The reply contains that name.
         """
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
@@ -293,3 +293,13 @@ def file_damage(executor: Executor, database: Database, node: str) -> str:
     """
     check: Callable[[Database, str], str] | None = getattr(executor, "file_damage", None)
     return check(database, node) if check is not None else ""
+
+
+def check_conversion(executor: Executor, database: Database, node: str, source: str = "") -> Reply:
+    """Check that :meth:`Executor.found_cluster` can keep every row of the file, without changing the file.
+
+    Executors provide this through an optional ``check_conversion`` method, which all built-in backends have. Executors
+    that were written for an earlier release lack it. They can still run a recovery, and the reply reports the omission.
+    """
+    check: Callable[[Database, str, str], Reply] | None = getattr(executor, "check_conversion", None)
+    return check(database, node, source) if check is not None else Reply(0, "skipped: this backend has no such check")

@@ -47,11 +47,14 @@ COMMAND_GROUPS = {
         "guide": "Walk through a procedure interactively.",
         "resume": "Resume an interrupted or stopped run.",
         "abort": "Stop a run at a safe point, or roll it back.",
-        "verify": "Verify the result of the last run.",
+        "verify": "Verify the result of the last run, or a backup.",
         "history": "List recent runs, or show the details of one.",
         "lock": "Show or release the lock that a run holds on a cluster.",
     },
-    "Back up the databases": {"backup": "Save and verify a backup of nb and sb."},
+    "Back up the databases": {
+        "backup": "Save and verify a backup of nb and sb.",
+        "convert": "Convert a member's file, or repair a backup, for a restore.",
+    },
     "Check runbooks and scripts": {
         "lint": "Report the problems in a runbook, line by line.",
         "gate": "Test runbooks and procedures in CI, with a pass or fail result.",

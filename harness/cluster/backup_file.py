@@ -1,4 +1,4 @@
-"""Validate and summarize database backups in the format of ``ovsdb-tool cluster-to-standalone``.
+"""Validate and summarize database backups in OVSDB's standalone format.
 
 Each record consists of the line ``OVSDB JSON LENGTH SHA1`` and LENGTH bytes of data. The first record is the schema
 (ovsdb(5), Database File Format).
@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-import shutil
 import stat
 import subprocess
 import tempfile
@@ -21,6 +20,9 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import Database
+from harness.cluster._backup_loading import read_records, require_ovsdb_tool
+from harness.cluster._backup_repair import diagnose_loading
+from harness.cluster._copy_scripts import CONVERT, LOAD
 from harness.errors import BadInput
 from harness.util.quoting import word
 
@@ -89,14 +91,20 @@ def without_partial_record(content: bytes) -> bytes:
 
 
 def convert_to_standalone(path: Path) -> str:
-    """Replace the clustered file ``path`` with a standalone one. On failure, keep it and return the error."""
+    """Replace the clustered file ``path`` with a standalone one that loads completely.
+
+    On failure, keep it and return the error.
+    """
     try:
         with tempfile.TemporaryDirectory(dir=path.parent) as directory:
-            converted = Path(directory) / "backup"
-            command = ["ovsdb-tool", "cluster-to-standalone", str(converted), str(path.absolute())]
-            done = subprocess.run(command, capture_output=True, text=True, timeout=CONVERT_TIMEOUT, check=False)
+            converted = Path(directory).absolute() / "backup"
+            command = ["sh", "-c", f'{LOAD}{CONVERT} convert "$1" "$2"', "sh", str(path.absolute()), str(converted)]
+            done = subprocess.run(command, capture_output=True, timeout=CONVERT_TIMEOUT, check=False)
             if done.returncode != 0:
-                return done.stderr.strip() or f"ovsdb-tool exited with code {done.returncode}"
+                return (
+                    done.stderr.decode(errors="replace").strip()[-300:]
+                    or f"ovsdb-tool exited with code {done.returncode}"
+                )
             converted.chmod(0o600)
             converted.replace(path)
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -105,7 +113,10 @@ def convert_to_standalone(path: Path) -> str:
 
 
 def count_rows(path: Path) -> int | None:
-    """Count the rows in all tables of the backup. Return None if the file is clustered or unreadable."""
+    """Count the rows in all tables of the backup. Return None if the file is clustered or unreadable.
+
+    This does not load the file. A restore has that many rows only if OVSDB loads the file completely.
+    """
     row_exists: dict[tuple[str, str], bool] = {}
     try:
         if is_clustered(path):
@@ -183,28 +194,31 @@ class BackupFile:
         return ", ".join(f"{count} {table}" for table, count in self.row_counts.items())
 
 
-def read_backup(path: Path) -> BackupFile:
-    """Validate and summarize a backup. Raise :class:`BadInput` if no database can be restored from it."""
-    if shutil.which("ovsdb-tool") is None:
-        todo = "apt-get install openvswitch-common"
-        raise BadInput("ovsdb-tool not found", why="it is needed to read the backup", todo=todo)
+def check_readable(path: Path) -> None:
+    """Raise :class:`BadInput` unless ``path`` is a regular, uncompressed file that is small enough to be loaded."""
     try:
         metadata = path.stat()
         if not stat.S_ISREG(metadata.st_mode):
             raise BadInput(f"{path} is not a regular file", todo="pass the path of a backup file")
         if metadata.st_size > MAX_BACKUP_BYTES:
             seen = f"{path} is too large for a backup: {metadata.st_size} bytes"
-            why = f"the limit is {MAX_BACKUP_BYTES >> 30} GiB, because reading needs seven times the size in memory"
+            why = f"the limit is {MAX_BACKUP_BYTES >> 30} GiB, because reading needs ten times the size in memory"
             raise BadInput(seen, why=why, todo="check that this is the right file")
         with path.open("rb") as file:
             beginning = file.read(100)
-        written = datetime.fromtimestamp(metadata.st_mtime).astimezone()
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror or error}", todo="pass the path of a backup file") from None
     if unpack := next((tool for magic, tool in DECOMPRESS_COMMANDS.items() if beginning.startswith(magic)), ""):
         raise BadInput(f"{path} is compressed", todo=f"{unpack} {word(str(path))}, then pass the decompressed file")
-    if beginning.startswith(_CLUSTERED_MAGIC):
-        todo = f"ovsdb-tool cluster-to-standalone NEW_FILE {word(str(path))}, then pass NEW_FILE"
+
+
+def read_backup(path: Path) -> BackupFile:
+    """Load and summarize a backup. Raise :class:`BadInput` unless the whole database can be restored from it."""
+    require_ovsdb_tool()
+    check_readable(path)
+    written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+    if is_clustered(path):
+        todo = f"ovnswap convert {word(str(path))} NEW_FILE, then pass NEW_FILE"
         raise BadInput(f"{path} is a clustered database file, not a standalone backup", todo=todo)
     name = _run_ovsdb_tool(path, "db-name", str(path)).strip()
     database = next((candidate for candidate in Database if candidate.schema == name), None)
@@ -215,6 +229,8 @@ def read_backup(path: Path) -> BackupFile:
             todo="pass a backup of nb or sb",
         )
     _run_ovsdb_tool(path, "show-log", str(path))  # This reads every record, so it fails on a truncated file.
+    if (partial := diagnose_loading(read_records(path))) is not None:
+        raise partial.to_error(path)
     with path.open("rb") as file:
         file.readline()
         tables = json.loads(file.readline())["tables"]  # The first record is the schema (ovsdb(5)).

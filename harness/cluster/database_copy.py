@@ -282,13 +282,17 @@ def describe_copies(copies: Iterable[DatabaseCopy]) -> str:
 
 
 def read_log(database: Database, name: str, cluster_id: str, text: str) -> DatabaseCopy | None:
-    """Parse the ``show-log`` output of the file ``name``. Return None if its server never joined a cluster."""
+    """Parse the ``show-log`` output of the file ``name``. Return None if its server never joined a cluster.
+
+    As in Raft, an entry replaces the entry with the same index and all later ones, including their configurations.
+    """
     term = index = commit = entry_term = 0
-    members: tuple[tuple[str, str], ...] = ()
+    configurations: list[tuple[int, tuple[tuple[str, str], ...]]] = []
     own = ""
     for key, value in _LOG_FIELD_PATTERN.findall(text):
         if key in ("servers", "prev_servers"):
             members = tuple((sid, host_of(address)) for sid, address in _SERVER_PATTERN.findall(value))
+            configurations.append((index, members))
         elif key == "server_id":
             own = value
         elif key == "prev_term":
@@ -299,9 +303,11 @@ def read_log(database: Database, name: str, cluster_id: str, text: str) -> Datab
             index = commit = int(value)
         elif key == "index":
             term, index = entry_term, int(value)
+            while configurations and configurations[-1][0] >= index:
+                configurations.pop()
         else:
             commit = int(value)
-    if not members:
+    if not configurations or not (members := configurations[-1][1]):
         return None
     dates = _DATE_PATTERN.findall(text)
     return DatabaseCopy(database, name, cluster_id, own, term, index, commit, members, dates[-1] if dates else "")

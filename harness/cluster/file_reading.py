@@ -12,8 +12,10 @@ FileReading = DatabaseCopy | FileProblem
 
 _EXIT_STATUS_PATTERN = re.compile(r"^exit (\d+)\n?\Z", re.MULTILINE)
 _CLUSTER_ID = re.compile(r"^[0-9a-f-]{36}$", re.MULTILINE)
+_INDEX_PATTERN = re.compile(r"^ (prev_index|index|commit_index): (\d+)$", re.MULTILINE)
 _DAMAGE_MESSAGE_PATTERN = re.compile(
-    r"syntax error|End of file|unexpected file format|cannot identify file type|not a clustered database"
+    r"syntax error|End of file|unexpected file format|cannot identify file type|not a clustered database|"
+    r"gap in the Raft log"
 )
 """Messages with which ovsdb-tool rejects a file's content. Its exit code is also 1 for I/O errors."""
 _NOT_JOINED = "cluster ID not yet known"
@@ -25,12 +27,26 @@ def database_for_file(name: str) -> Database | None:
     return next((database for database in DATABASES if name.rpartition("/")[2].startswith(database.file)), None)
 
 
-def parse_reading(name: str, output: str, errors: str, failed: FileState, fallback: str) -> list[FileReading]:
+def _cut_at_gap(log: str) -> tuple[str, str]:
+    """Return the ``show-log`` output up to the first gap in the Raft log, and an error, which is "" without a gap."""
+    last = 0
+    for match in _INDEX_PATTERN.finditer(log):
+        key, index = match[1], int(match[2])
+        if (key == "index" and index > last + 1) or (key == "commit_index" and index > last):
+            return log[: match.start()], f"gap in the Raft log: the file lacks entry {last + 1}"
+        if key != "commit_index":
+            last = index
+    return log, ""
+
+
+def parse_reading(
+    name: str, output: str, errors: str, failed: FileState, fallback: str, *, is_summary: bool = False
+) -> list[FileReading]:
     """Parse the output of ``ovsdb-tool db-cid`` and ``show-log`` into a file's Raft metadata and any read problem.
 
     ``output`` ends with the line ``exit CODE`` if the tool ran to completion. If the tool was interrupted or killed,
     the problem gets the state ``failed``. ``fallback`` is the error message to use if there is no exit code and
-    ``errors`` is empty.
+    ``errors`` is empty. ``is_summary`` means that ``output`` lists only the last log entry, so gaps are not detected.
     """
     error = " ".join(errors.split())[-300:]
     if (status := _EXIT_STATUS_PATTERN.search(output)) is None:
@@ -43,6 +59,10 @@ def parse_reading(name: str, output: str, errors: str, failed: FileState, fallba
         detail = f"ovsdb-tool exited with code {code}" + (f": {error}" if error else "")
         return [FileProblem(name, FileState.UNREAD if code == 1 else failed, detail)]
     readings: list[FileReading] = [FileProblem(name, FileState.DAMAGED, error)] if is_damaged else []
+    if not is_summary:
+        output, gap = _cut_at_gap(output)
+        if gap:
+            readings = [FileProblem(name, FileState.DAMAGED, gap)]
     # Keep the metadata of a damaged file, because a server can still start from the records before the damage. This is
     # common after a power failure during a write.
     if cluster_id is not None and database is not None and (copy := read_log(database, name, cluster_id[0], output)):

@@ -12,12 +12,14 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, backup_file
+from harness.cluster._backup_loading import has_ovsdb_tool, load, read_records
 from harness.cluster.backup_sources import select_sources
 from harness.errors import BadInput, ExitCode, OvnswapError, Refused, StepFailed
 from harness.operations.backup_store import BackupStore, open_store
 from harness.operations.callbacks import ignore
 from harness.operations.connection import ClusterRef, describe_cluster
 from harness.procedures.steps import Backup
+from harness.util.quoting import word
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -162,7 +164,10 @@ def _save_database(executor: KubernetesExecutor, database: Database, notify: Cal
 
 
 def _verify(path: Path, database: Database, node: str) -> SavedDatabase:
-    """Check every record of a copy, and summarize it. Raises :class:`StepFailed` if it cannot be restored."""
+    """Check every record of a copy, and summarize it. Raises :class:`StepFailed` if it cannot be restored.
+
+    The executor has loaded each standalone copy up to its last record, so the stored rows are the loaded rows.
+    """
     copy = f"the copy of {database} from {node}"
     if damage := backup_file.find_damage(path, database):
         raise StepFailed(f"{copy} is invalid: {damage}")
@@ -200,10 +205,10 @@ def _check_replaceable(backup: Path, new_files: Sequence[SavedDatabase]) -> Reta
     """
     for new in new_files:
         path = backup / new.database.file
-        rows = None if backup_file.find_damage(path, new.database) else backup_file.count_rows(path)
-        if rows is None:
+        if (rows := _count_loaded_rows(path, new.database)) is None:
             message = (
-                f"kept {backup} (its {new.database} file is damaged or unreadable) -> check the volume, then delete it"
+                f"kept {backup} (its {new.database} file is damaged, unreadable or does not load completely) -> "
+                f"run ovnswap verify --backup {word(str(backup))}, check the volume, then delete the backup"
             )
             return RetainedBackup(backup, RetainReason.UNREADABLE, message)
         if rows > MAX_SHRINK_FACTOR * new.rows:
@@ -213,3 +218,19 @@ def _check_replaceable(backup: Path, new_files: Sequence[SavedDatabase]) -> Reta
             )
             return RetainedBackup(backup, RetainReason.MORE_ROWS, message)
     return None
+
+
+def _count_loaded_rows(path: Path, database: Database) -> int | None:
+    """Return the number of rows that OVSDB loads from an old backup, or None if it does not load the whole file.
+
+    Without ovsdb-tool on this machine, return the number of stored rows. No restore of the file can have more rows
+    unless it is incomplete, so a backup that is worth keeping is not deleted because of this difference.
+    """
+    if backup_file.find_damage(path, database):
+        return None
+    try:
+        if has_ovsdb_tool() and not load(read_records(path)).is_complete:
+            return None
+    except (BadInput, OSError):
+        return None
+    return backup_file.count_rows(path)

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 HELPER_POD, EXEC = "HELPER-POD", "EXEC"
 MAX_EXEC_ATTEMPTS = 3
 EXEC_TIMEOUT = 20.0
-_FILE_STEPS = (steps.ClearFiles, steps.SetAside, steps.FoundCluster, RemoveDirectory, CheckDirectory)
+_FILE_STEPS = (steps.ClearFiles, steps.SetAside, steps.CheckCopy, steps.FoundCluster, RemoveDirectory, CheckDirectory)
 _ALLOW_EXEC = "allow pods/exec for these pods (admission policies, proxies), then rerun the command"
 
 

@@ -847,9 +847,10 @@ def _plan_rebuild(
     foreign = [(db, name) for db in split for name, status in view.leaders(db) if health.is_foreign(view, db, status)]
     rivals = [(db, node) for db, name in foreign for node in others if node.name == name]
     plan_steps += [steps.Backup(database, node.name) for database, node in rivals]
-    plan_steps.append(
-        steps.StopCentral(names, lost_nodes, tuple(status.cluster_id or "" for _, _, status in bootstrapped))
-    )
+    plan_steps += [
+        *_check_copies(view, losses, sources),
+        steps.StopCentral(names, lost_nodes, tuple(status.cluster_id or "" for _, _, status in bootstrapped)),
+    ]
     to_unlabel = [
         node
         for node in view.labelled()
@@ -926,7 +927,7 @@ def _plan_rebuild(
 
 def _bootstrap_from_copies(
     view: ClusterView, losses: list[DatabaseLoss], sources: Mapping[Database, Node]
-) -> Iterator[Step]:
+) -> Iterator[steps.FoundCluster]:
     """Yield the steps that bootstrap each lost database from the copy on its node in ``sources``."""
     for loss in losses:
         node = sources[loss.database]
@@ -935,6 +936,12 @@ def _bootstrap_from_copies(
         if copy and loss.is_lost and (copy.is_kept or [host for _, host in copy.members] != [node.address]):
             source = copy.name if copy.is_kept else ""
             yield steps.FoundCluster(loss.database, node.name, node.address, view.directory, source)
+
+
+def _check_copies(view: ClusterView, losses: list[DatabaseLoss], sources: Mapping[Database, Node]) -> Iterator[Step]:
+    """Yield a check for each copy that the plan bootstraps from."""
+    for step in _bootstrap_from_copies(view, losses, sources):
+        yield steps.CheckCopy(step.database, step.node, step.directory, step.source)
 
 
 def _restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iterator[Step]:

@@ -31,12 +31,16 @@ EMPTY_SB = Check(
     "ovn-northd and the ovn-controllers fill it again from nb, and pod traffic may be interrupted until they finish",
 )
 EMPTY_SB_NOTE = f"the old sb files stay on their nodes as {SB.file}.aside-TIME"
+_COUNT_RECORDS = (
+    "/^record / { n++ } /^ index: / && $2 > last + 1 || /^ commit_index: / && $2 > last { n--; exit } "
+    "/^ (prev_)?index: / { last = $2 } END { print n + 0 }"
+)
 
 
 def discount_damaged_copies(view: ClusterView, files: Files, chosen: str) -> dict[str, NodeFiles]:
     """Return ``files`` without the damaged copies of each database that needs a rebuild because of the damage.
 
-    Neither Kube-OVN's start script nor ``cluster-to-standalone`` accepts a damaged file.
+    Neither Kube-OVN's start script nor the conversion accepts a damaged file.
 
     The readable records of a damaged file may include rows that no intact copy has. In that case, raise
     :class:`BadInput` with the command that salvages these records. Do not raise it if ``chosen``, the node given with
@@ -79,11 +83,11 @@ def _has_quorum(copy: DatabaseCopy, intact: Iterable[DatabaseCopy]) -> bool:
 def _explain_salvage(view: ClusterView, best: DatabaseCopy, intact: Sequence[DatabaseCopy]) -> BadInput:
     """Return an error whose suggested command copies the readable records of the damaged copy ``best`` to a new file.
 
-    The command counts the records that ``ovsdb-tool show-log`` can read before it reaches the damage. Each record takes
-    two lines in the file, so for N readable records, the command copies the first 2 * N lines.
+    The command counts the records that ``ovsdb-tool show-log`` can read before it reaches the damage or a gap in the
+    log. Each record takes two lines in the file, so for N readable records, the command copies the first 2 * N lines.
     """
     name, node = word(best.name), clean(best.node)
-    records = f"$(ovsdb-tool show-log {name} 2>/dev/null | grep -c '^record ')"
+    records = f"$(ovsdb-tool show-log {name} 2>/dev/null | awk '{_COUNT_RECORDS}')"
     command = f"cd {quote_directory(view)} && head -n $((2 * {records})) {name} >{best.database.file}.aside-intact"
     instructions = [f"on {node}, in a container of the {CENTRAL} image with the database directory mounted: {command}"]
     if view.from_input:

@@ -11,8 +11,8 @@ _WORD = re.compile(r"""(?:[^\s'"\\]|'[^']*'|"(?:[^"\\]|\\.)*"|\\.)+""")
 """Matches one shell word, including its quoted parts."""
 
 _SUBCOMMANDS = (
-    "abort|apply|backup|check|collect|completion|explain|gate|guide|history|init|lab|lint|lock|plan|rehearse|resume"
-    "|status|verify"
+    "abort|apply|backup|check|collect|completion|convert|explain|gate|guide|history|init|lab|lint|lock|plan|rehearse"
+    "|resume|status|verify"
 )
 """The subcommands of ovnswap. They distinguish a command from a sentence such as "ovnswap cannot read the file"."""
 

@@ -7,7 +7,17 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster import Database
 from harness.cluster.faults import FaultKind
-from harness.executor import Capability, Executor, LabExecutor, NodeCommands, Reply, Timing, file_damage, previous_log
+from harness.executor import (
+    Capability,
+    Executor,
+    LabExecutor,
+    NodeCommands,
+    Reply,
+    Timing,
+    check_conversion,
+    file_damage,
+    previous_log,
+)
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -98,6 +108,9 @@ class ExecutorWrapper:
 
     def file_damage(self, database: Database, node: str) -> str:
         return file_damage(self.inner, database, node)
+
+    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
+        return check_conversion(self.inner, database, node, source)
 
     # -- act ----------------------------------------------------------------------------------------------------
 

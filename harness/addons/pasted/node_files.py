@@ -58,7 +58,8 @@ def parse_node_report(section: CommandSection) -> tuple[NodeReport, CommandSecti
         if database_for_file(name) is not None:
             metadata, _, errors = output.replace("\nlog: ", "\0", 1).partition("\0")
             errors = errors.replace("\nlog: ", "\n")
-            readings += parse_reading(name, metadata, errors, FileState.UNREAD, "the output has no exit status")
+            fallback = "the output has no exit status"
+            readings += parse_reading(name, metadata, errors, FileState.UNREAD, fallback, is_summary=True)
     copies = tuple(reading for reading in readings if isinstance(reading, DatabaseCopy))
     problems = tuple(reading for reading in readings if isinstance(reading, FileProblem))
     files = NodeFiles("", tuple(sorted(outputs)), copies, problems)

@@ -88,6 +88,11 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
         rf"(?:\S*/)?ovn{_DATABASE_PATTERN}_db\.db",
     ),
     CommandForm(
+        "backup",
+        "kubectl exec -n kube-system <POD> -- ovsdb-client backup unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound",
+        rf"(?:kubectl exec \S+ -- |ssh \S+ )?ovsdb-client (?:-\S+ )*backup unix:\S*ovn{_DATABASE_PATTERN}_db\.sock.*",
+    ),
+    CommandForm(
         "unlabel",
         "kubectl label node <node> kube-ovn/role-",
         rf"kubectl label (?:node|nodes|no)[ /]{_NODE_PATTERN} (?P<key>[\w./-]+)-",

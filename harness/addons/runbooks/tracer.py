@@ -78,6 +78,13 @@ _HARMLESS_PATH = re.compile(
 """Paths that never hold a server's databases."""
 
 
+def _is_ignored(words: list[str]) -> bool:
+    """Check whether a command is irrelevant to the procedure. A backup changes nothing, but lint must know about it."""
+    parsed = commands.parse_command(words, 0, "") if "ovsdb-client" in words else ""
+    is_backup = isinstance(parsed, RunbookCommand) and parsed.verb == "backup"
+    return not is_backup and (is_irrelevant_command(words) or is_filter(words))
+
+
 class _TooManyCommands(Endless):
     """The file runs more commands than the tracer records."""
 
@@ -270,9 +277,7 @@ class CommandTracer(RunbookInterpreter):
         if self._muted or is_file or not is_mutating or (call.name == "kubectl" and {"exec", "--"} <= {*call.words}):
             return await super().run(call, program)
         normalized = [command for words in self._normalize_call(call) for command in self._split_and_generalize(words)]
-        changes = [
-            self._hear(call, words) for words in normalized if not is_irrelevant_command(words) and not is_filter(words)
-        ]
+        changes = [self._hear(call, words) for words in normalized if not _is_ignored(words)]
         is_redirected = call.streams.out != self.streams.out and (
             "e" in shell.options or not self.page or is_piped_to_commands(shell)
         )
@@ -325,7 +330,7 @@ class CommandTracer(RunbookInterpreter):
         paths = [word for word in self._substitute_placeholders([call.name, *call.words])[1:] if word[:1] != "-"]
         paths = [path if files.cwd in (HOME, "/root", "/") else files.absolute(path) for path in paths]
         if call.name not in ("rm", "unlink", "mv", "cp") or not paths:
-            if is_irrelevant_command(words) or is_filter(words):
+            if _is_ignored(words):
                 return []
             return [
                 [*location, *words] if "exec" in location or call.name == "ovsdb-tool" else words

@@ -13,11 +13,14 @@ from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
+from harness.cluster._backup_loading import has_ovsdb_tool, read_records
+from harness.cluster._backup_repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import DONE, RunRecord
 from harness.errors import ExitCode
 from harness.operations import connection
+from harness.operations._backup_files import verify_backups
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
 from harness.procedures.remedies import diagnose
 from harness.report.status import build_status_report
@@ -27,20 +30,40 @@ from harness.util.quoting import word
 
 
 @click.command(cls=SectionCommand)
+@click.option(
+    "--backup",
+    "backup_path",
+    type=click.Path(path_type=Path),
+    metavar="PATH",
+    help="Instead of a cluster, verify this backup file, or all backups below this directory. Each one must load "
+    "completely with ovsdb-tool.",
+)
 @cluster_options
 @output_options("text", "json")
 @details_option
 @click.pass_context
-def verify(context: click.Context, /, form: str | None, path: Path | None, details: bool, **_: object) -> None:
-    """Verify that a real cluster is in the state that the last run intended.
+def verify(
+    context: click.Context, /, backup_path: Path | None, form: str | None, path: Path | None, details: bool, **_: object
+) -> None:
+    """Verify that a real cluster is in the state that the last run intended, or that a backup can be restored.
 
-    This checks the members, addresses, labels, files and pods. It also checks the integrity of the run's database
-    backups, if they are on this machine. Use -v to see how to restore them.
+    This checks the members, addresses, labels, files and pods. It also loads the run's database backups, if they are
+    on this machine. Use -v to see how to restore them. With --backup, no cluster is contacted.
 
     This command is read-only. It exits with code 1 if a check fails.
     """
     check_writable(path)
-    with cluster.open_cluster(ClusterOptions.from_params(context.params)) as executor:
+    if backup_path is not None:
+        checks = verify_backups(backup_path)
+    else:
+        checks = _check_cluster(ClusterOptions.from_params(context.params))
+    write(format_checklist(checks, form, add_cluster_arguments, details=details), path, folds=form != "json")
+    if any(check.verdict == REFUSED for check in checks):
+        context.exit(ExitCode.FAILED)
+
+
+def _check_cluster(options: ClusterOptions) -> list[Check]:
+    with cluster.open_cluster(options) as executor:
         view, files = inspect_cluster(executor)
         runs = connection.read_lock(executor)[1]
         last = runs[-1] if runs else None
@@ -58,9 +81,7 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
                 "RUN", REFUSED, f"{describe_run(last)}: the run is {'in progress' if live else 'unfinished'}", todo=todo
             )
             checks = [run, *build_status_report(view, files, change).findings]
-    write(format_checklist(checks, form, add_cluster_arguments, details=details), path, folds=form != "json")
-    if any(check.verdict == REFUSED for check in checks):
-        context.exit(ExitCode.FAILED)
+    return checks
 
 
 def _check_members(view: ClusterView, last: RunRecord) -> list[Check]:
@@ -97,8 +118,14 @@ def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
                 Check("BACKUP", REFUSED, f"{name}: {damage}", "the backup cannot be restored", "create a new backup")
             )
         elif backup_file.is_clustered(Path(name)):
-            convert = f"before a restore: ovsdb-tool cluster-to-standalone NEW_FILE {word(name)}"
+            convert = f"before a restore: ovnswap convert {word(name)} NEW_FILE"
             checks.append(Check("BACKUP", WARN, f"{name} is intact, but is a clustered file", todo=convert))
+        elif not has_ovsdb_tool():
+            seen = f"{name} has intact checksums, but was not loaded"
+            checks.append(Check("BACKUP", WARN, seen, "ovsdb-tool not found", "install it, then rerun this command"))
+        elif (partial := diagnose_loading(read_records(Path(name)))) is not None:
+            error = partial.to_error(Path(name))
+            checks.append(Check("BACKUP", REFUSED, error.seen, error.why, error.todo))
         else:
             first = view.node_ips[0] if view.node_ips else "FIRST-OF-NODE_IPS"
             line = backup_file.restore_command(name, database, view.directory)
@@ -106,5 +133,5 @@ def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
                 f"if {database} is lost on all nodes, scale {CENTRAL} to 0 and run the following command on {first}"
             )
             why = f"to restore it: ovnswap apply restore {word(name)}; {fallback}"
-            checks.append(Check("BACKUP", OK, f"{name} is readable", why, commands=(line,)))
+            checks.append(Check("BACKUP", OK, f"{name} loads completely", why, commands=(line,)))
     return checks

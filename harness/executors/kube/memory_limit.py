@@ -1,8 +1,8 @@
 """Shell fragments that keep a command within the free memory of its container.
 
-ovsdb-tool parses a whole snapshot in memory. For a 50 MiB file, ``db-cid`` and ``show-log`` need 335 MiB and
-``cluster-to-standalone`` needs 386 MiB (OVS 3.1.0). If that exceeds the container's limit, the kernel may kill the
-servers in it. The ratio depends on the rows, so the fragments set a hard limit instead of relying on an estimate.
+ovsdb-tool parses a whole snapshot in memory, which takes seven to ten times the file's size (bench/backup_memory.py).
+If that exceeds the container's limit, the kernel may kill the servers in it. The ratio depends on the rows, so the
+fragments set a hard limit instead of relying on an estimate.
 """
 
 FREE_MEMORY_SCRIPT = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')

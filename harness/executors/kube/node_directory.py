@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
+from harness.cluster._copy_scripts import CHECK_CONVERSION
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file
@@ -22,6 +23,7 @@ from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestErr
 from harness.executors.kube.discovery import Installation
 from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
+from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 
 POD_START_TIMEOUT = 90.0
@@ -74,43 +76,28 @@ sync -f . 2>/dev/null || sync
 # Before that, it briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster
 # fails, and Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join
 # the lost members.
-# A power failure can truncate the old file's last record. Servers skip such a record but ovsdb-tool rejects it, so the
-# script retries without it.
-BOOTSTRAP_SCRIPT = """set -e
-cd "$1"
-file=$2 header=$3 kept=$4 stamp=$5 old=$6
+BOOTSTRAP_SCRIPT = f"""set -- "$1" "$6" "$2" "$3" "$4" "$5" "$7"
+{CHECK_CONVERSION}set -e
+old=$2 file=$3 header=$4 kept=$5 stamp=$6 new=$d/new
 cluster=$(ovsdb-tool db-cid "$old")
-kept="$kept${cluster%%-*}-"
-trap 'rm -f "$file.standalone" "$file.new" "$file.whole"' EXIT
-trap 'exit 1' HUP INT TERM
-rm -f "$file.standalone" "$file.new" "$file.whole"
-size=$(du -k "$old" | cut -f 1)  # Two files of this size are created, and the same amount must remain free.
-if [ "$(df -B 3K --output=avail . | tail -n 1)" -lt "$size" ] 2>/dev/null; then
-  echo "not enough disk space for two files of $size KiB each" >&2
-  exit 1
-fi
+kept="$kept${{cluster%%-*}}-"
 local=$(ovsdb-tool db-local-address "$old")
-if ! said=$(ovsdb-tool cluster-to-standalone "$file.standalone" "$old" 2>&1); then
-  case $said in *"(End of file)"* | *": parse error at offset "*) ;; *) echo "$said" >&2; exit 1 ;; esac
-  rm -f "$file.standalone"
-  offsets=$(grep -abo '^OVSDB CLUSTER ' "$old")
-  head -c "$(echo "$offsets" | tail -n 1 | cut -d : -f 1)" "$old" >"$file.whole"
-  ovsdb-tool cluster-to-standalone "$file.standalone" "$file.whole"
-fi
-ovsdb-tool create-cluster "$file.new" "$file.standalone" "${local%%:*}:[$7]:${local##*:}"
+ovsdb-tool create-cluster "$new" "$d/db" "${{local%%:*}}:[$7]:${{local##*:}}"
 at=$(mktemp -d)
-ovsdb-server --detach --no-chdir -vconsole:off -vsyslog:off --pidfile="$at/pid" --unixctl="$at/ctl" "$file.new"
-for _ in 1 2 3 4 5 6 7 8 9 10; do ovsdb-tool check-cluster "$file.new" 2>/dev/null && break || sleep 1; done
+ovsdb-server --detach --no-chdir -vconsole:off -vsyslog:off --pidfile="$at/pid" --unixctl="$at/ctl" "$new"
+for _ in 1 2 3 4 5 6 7 8 9 10; do ovsdb-tool check-cluster "$new" 2>/dev/null && break || sleep 1; done
 ovs-appctl -T 10 -t "$at/ctl" exit
-ovsdb-tool check-cluster "$file.new"
-chown "$(stat -c %u:%g "$old")" "$file.new"
+ovsdb-tool check-cluster "$new"
+chown "$(stat -c %u:%g "$old")" "$new"
 ln "$old" "$file$kept$stamp"
 [ "$old" = "$file" ] || [ ! -e "$file" ] || mv "$file" "$file.aside-$stamp"
-mv -f "$file.new" "$file"
+mv -f "$new" "$file"
 [ ! -e "$header" ] || mv "$header" "$header.aside-$stamp"
 sync -f . 2>/dev/null || sync
 echo "$file$kept$stamp"
 """
+# The node's servers may still be running, so the check must not exhaust its memory.
+_CHECK_CONVERSION_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + CHECK_CONVERSION
 
 
 class NodeDirectories:
@@ -181,6 +168,11 @@ class NodeDirectories:
         why = "the new cluster may or may not have been created; the old file is preserved"
         arguments = database.file, database.header, LAST_COPY, self._timestamp(), source, address
         result = self._modify_files(node, operation, why, BOOTSTRAP_SCRIPT, *arguments, timeout=DATABASE_TIMEOUT)
+        return Reply(0 if result.ok else result.code or 1, result.text)
+
+    def check_conversion(self, node: str, source: str) -> Reply:
+        """Convert the file ``source`` as :meth:`bootstrap_cluster` would, in a helper pod, and discard the result."""
+        result = self._read_in_new_pod(node, _CHECK_CONVERSION_SCRIPT, (source,), DATABASE_TIMEOUT)
         return Reply(0 if result.ok else result.code or 1, result.text)
 
     def _timestamp(self) -> str:

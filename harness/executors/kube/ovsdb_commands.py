@@ -10,12 +10,14 @@ import gzip
 import hashlib
 import json
 import re
+import shutil
 import zlib
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
+from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD
 from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, strip_tool_output
@@ -24,6 +26,7 @@ from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
 from harness.util import private_files
+from harness.util.quoting import word
 
 APPCTL_TIMEOUT = 10
 """The timeout that ovn-appctl uses when waiting for a server, in seconds."""
@@ -57,7 +60,7 @@ echo "$storage"
 """
 
 # This fragment creates the temporary directory $1 for a copy of the database, and removes it on exit. The directory is
-# next to the database (see command_lines.copy_database_out in the steps). The copy takes $size KiB, and the same amount
+# next to the database (see PRINT_BACKUP in _copy_scripts). The copy takes $size KiB, and the same amount
 # must remain free. The space check is skipped if df is missing.
 _CHECK_DISK_SPACE = """set -e
 if [ "$(df -B 2K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then
@@ -75,11 +78,11 @@ NO_MEMORY, NO_GUNZIP = 75, 76
 _OUT_OF_MEMORY = (NO_MEMORY, 134, 137, 139)
 """Exit codes that indicate a lack of memory: ``NO_MEMORY``, or ovsdb-tool dying from SIGABRT, SIGKILL or SIGSEGV."""
 
-# Converting a clustered database file to a standalone backup takes about seven times the file's size in memory. Exit
+# Converting a clustered database file and loading the result takes about ten times the file's size in memory. Exit
 # early if less is free, because the attempt would fail and only put the container under memory pressure.
 CHECK_MEMORY = f"""{FREE_MEMORY_SCRIPT}
-if [ "$free" -lt "$((7 * size))" ] 2>/dev/null; then
-  echo "not enough memory to convert the database: $((7 * size)) KiB required, $free KiB free" >&2
+if [ "$free" -lt "$((10 * size))" ] 2>/dev/null; then
+  echo "not enough memory to convert the database: $((10 * size)) KiB required, $free KiB free" >&2
   exit {NO_MEMORY}
 fi
 """
@@ -91,11 +94,17 @@ _COMPRESS_SCRIPT = "pack() { if command -v gzip >/dev/null; then gzip -c; else c
 # The temporary file's name includes the shell's PID. A concurrent backup can therefore make this one fail by deleting
 # the directory, but cannot replace its data.
 _BACKUP_SCRIPT = f"""size=$(du -k "$2" | cut -f 1)
-{CHECK_MEMORY}
-{LIMIT_MEMORY_SCRIPT}
-{_CHECK_DISK_SPACE}
+{LOAD}{DUMP}{CONVERT}
 {_COMPRESS_SCRIPT}
-ovsdb-tool cluster-to-standalone "$1/backup.$$" "$2"
+{FREE_MEMORY_SCRIPT}
+{_CHECK_DISK_SPACE}
+set +e
+if ! dump "$3" "$4" "$1/backup.$$" 2>/dev/null; then
+  rm -f "$1/backup.$$"
+  {CHECK_MEMORY}
+  {LIMIT_MEMORY_SCRIPT}
+  convert "$2" "$1/backup.$$" || exit
+fi
 sha256sum < "$1/backup.$$"
 pack < "$1/backup.$$"
 """
@@ -198,16 +207,20 @@ def run(api: ApiServerClient, container: ContainerRef, *command: str) -> Reply:
 def backup(
     api: ApiServerClient, container: ContainerRef, database: Database, path: Path, scratch: str = COPY_DIRECTORY
 ) -> Reply:
-    """Copy the database to the local file ``path`` in standalone format, and verify its checksum.
+    """Copy the database to the local file ``path`` in standalone format, and verify that OVSDB loads all of it.
 
-    ovsdb-tool converts the clustered file to that format in the container. If the container lacks the memory, the
-    clustered file is copied and converted on this machine. If that is not possible either, ``path`` is the clustered
-    file, which holds the same data. ``scratch`` is the name of the temporary directory in the container.
+    The first of these methods that the container can afford is used:
+
+    1. The server provides its rows. This is also skipped if the server does not respond.
+    2. The member's file is converted in the container.
+    3. The member's file is copied, and converted on this machine. If ovsdb-tool is not installed here, ``path`` is the
+       clustered file, which holds the same data but was not loaded.
+
+    ``scratch`` is the name of the temporary directory in the container.
     """
     file = f"/etc/ovn/{database.file}"
-    result = pod_exec.run(
-        api, container, ["sh", "-c", _BACKUP_SCRIPT, "backup", f"/etc/ovn/{scratch}", file], BACKUP_TIMEOUT
-    )
+    arguments = f"/etc/ovn/{scratch}", file, database.value, database.schema
+    result = pod_exec.run(api, container, ["sh", "-c", _BACKUP_SCRIPT, "backup", *arguments], BACKUP_TIMEOUT)
     if is_clustered := result.code in _OUT_OF_MEMORY:
         result = pod_exec.run(api, container, ["sh", "-c", _BACKUP_CLUSTERED, "backup", file], BACKUP_TIMEOUT)
     if not result.ok:
@@ -233,8 +246,11 @@ def backup(
         ) from None
     if damage := backup_file.find_damage(path, database):
         return Reply(1, f"the {database} backup from {container.pod} is unreadable: {damage}")
-    if is_clustered and (error_text := backup_file.convert_to_standalone(path)):
-        api.notify(f"warning: {path} is a clustered file, and must be converted before a restore: {error_text}")
+    if is_clustered and shutil.which("ovsdb-tool") is None:
+        todo = f"install ovsdb-tool, then run: ovnswap convert {word(str(path))} NEW_FILE"
+        api.notify(f"warning: {path} is a clustered file, and was not verified -> {todo}")
+    elif is_clustered and (error_text := backup_file.convert_to_standalone(path)):
+        return Reply(1, f"the {database} file from {container.pod} cannot be converted: {error_text}")
     return Reply(0, str(path))
 
 

@@ -21,6 +21,7 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
+from harness.cluster._copy_scripts import CONVERT, LOAD
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
@@ -292,7 +293,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def _read_rows_from_file(self, path: Path, database: Database) -> frozenset[str]:
         with tempfile.TemporaryDirectory(dir=self._directory) as directory:
             standalone = f"{directory}/plain"
-            self._run("ovsdb-tool", "cluster-to-standalone", standalone, str(path))
+            self._convert(path, Path(standalone))
             reply = self._run(
                 "ovsdb-tool", "query", standalone, json.dumps([database.schema, jsonrpc.select_markers()])
             )
@@ -326,13 +327,27 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         directory = self._directory / "backups"
         directory.mkdir(exist_ok=True)
         path = directory / f"{via}-{database.file}.{time.time_ns()}.backup"
-        reply = self._run(
-            "ovsdb-tool",
-            "cluster-to-standalone",
-            str(path),
-            str(self.machines.require_machine(via).database_path(database)),
-        )
+        machine = self.machines.require_machine(via)
+        socket = f"unix:{machine.database_socket_path(database)}"
+        dump = f'{LOAD} ovsdb-client --timeout={COMMAND_TIMEOUT // 2} backup "$1" "$2" >"$3" && load "$3"'
+        if self._run("sh", "-c", dump, "sh", socket, database.schema, str(path)).ok:
+            return Reply(0, str(path))
+        reply = self._convert(machine.database_path(database), path)
         return Reply(0, str(path)) if reply.ok else reply
+
+    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
+        """See :func:`harness.executor.check_conversion`."""
+        path = self.machines.require_machine(node).database_path(database).with_name(source or database.file)
+        return self._run_on_machine(node, lambda _machine: self._convert(path, None))
+
+    def _convert(self, path: Path, standalone: Path | None) -> Reply:
+        """Convert and load a clustered file, as on a real node. Keep the result in ``standalone`` if that is set."""
+        with tempfile.TemporaryDirectory(dir=self._directory) as directory:
+            result = Path(directory) / "db"
+            reply = self._run("sh", "-c", f'{LOAD}{CONVERT} convert "$1" "$2"', "sh", str(path), str(result))
+            if reply.ok and standalone is not None:
+                shutil.move(result, standalone)
+        return reply
 
     def _bootstrap_cluster(self, database: Database, source: str, machine: ProcessMachine) -> Reply:
         path = machine.database_path(database)
@@ -341,13 +356,12 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         for leftover in (standalone, new):
             leftover.unlink(missing_ok=True)
         timer = f"--election-timer={max(100, round(self.spec.election_timer_ms * self._clock.scale))}"
-        for command in (
-            ("cluster-to-standalone", str(standalone), str(old)),
-            (timer, "create-cluster", str(new), str(standalone), machine.raft_address(database)),
-        ):
-            reply = self._run("ovsdb-tool", *command)
-            if not reply.ok:
-                return reply
+        reply = self._convert(old, standalone)
+        if reply.ok:
+            address = machine.raft_address(database)
+            reply = self._run("ovsdb-tool", timer, "create-cluster", str(new), str(standalone), address)
+        if not reply.ok:
+            return reply
         cluster = self._run("ovsdb-tool", "db-cid", str(old)).text[:ID_DIGITS]
         backup = path.with_name(f"{path.name}{LAST_COPY}{cluster}-{time.time_ns()}")
         backup.hardlink_to(old)

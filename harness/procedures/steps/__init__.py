@@ -46,6 +46,7 @@ from harness.procedures.steps.raft import AwaitInOrder, AwaitNotReady, Backup, R
 from harness.procedures.steps.recover import (
     AwaitBootstrap,
     AwaitLeader,
+    CheckCopy,
     CompareBackup,
     FoundCluster,
     ResetAgents,
@@ -78,6 +79,7 @@ __all__ = [
     "AwaitReturn",
     "AwaitVoter",
     "Backup",
+    "CheckCopy",
     "CheckDirectory",
     "CheckStatus",
     "ClearFiles",

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
-from harness.cluster.names import COPY_DIRECTORY
+from harness.cluster._copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
@@ -110,36 +111,32 @@ def rollout_command(view: ClusterView, verb: str, workload: str) -> str:
 
 
 def run_via_plugin(view: ClusterView, database: Database, verb: str) -> str:
-    """Return ``kubectl ko nb|sb status``, ``kick ID`` or ``backup``, or an equivalent if the plugin cannot be used.
+    """Return ``kubectl ko nb|sb status`` or ``kick ID``, or an equivalent if the plugin cannot be used.
 
     The plugin assumes the kube-system namespace. KUBE_OVN_NS overrides that, but releases before v1.16 honor it only
     partially. The plugin also requires a kube-ovn-cni pod, which a cluster without database clients lacks. In both
     cases, the command runs directly in the pod that the plugin would select.
+
+    ``backup`` always runs in that pod, because the plugin's backup can lose rows.
     """
     has_clients = not view.knows(Fact.CLIENTS) or any("OVN_DB_IPS" in workload.env for workload in view.workloads)
-    if view.namespace == "kube-system" and has_clients:
+    if view.namespace == "kube-system" and has_clients and verb != "backup":
         return f"kubectl ko {database} {verb}"
     leader = f"$(kubectl get pod -n {word(view.namespace)} -l {leader_label(database.value)}=true -o name)"
     if verb == "backup":
-        return copy_database_out(view, Expression(leader), database, f"{database.file}.backup")
+        return copy_database_out(view, Expression(leader), database, database.file)
     subcommand, _, rest = verb.partition(" ")
     command = f"ovn-appctl -t {database.control} cluster/{subcommand} {database.schema} {rest}".rstrip()
     return in_pod(view, Expression(leader), command)
 
 
 def copy_database_out(view: ClusterView, pod: str, database: Database, path: str) -> str:
-    """Return a command that writes a standalone copy of the database in ``pod`` to the local file ``path``.
+    """Return a command that saves a backup of the database in ``pod`` as the local file ``PATH.TIME.backup``.
 
-    The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB
-    of ``ephemeral-storage`` (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0). The command fails unless the free
-    space is twice the database's size, so that the copy cannot fill the disk.
+    The name includes the time, so that the command cannot overwrite an earlier backup.
     """
-    lacks_space = f'[ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$(du -k {database.file} | cut -f 1)" ]'
-    copy = f"cd /etc/ovn; if {lacks_space}; then echo no room for a copy; exit 1; fi >&2; "
-    copy += f"chmod 700 {COPY_DIRECTORY} 2>/dev/null; rm -rf {COPY_DIRECTORY}; mkdir {COPY_DIRECTORY}; "
-    copy += f"ovsdb-tool cluster-to-standalone {COPY_DIRECTORY}/db {database.file} && cat {COPY_DIRECTORY}/db"
-    copy += f"; code=$?; rm -rf {COPY_DIRECTORY}; exit $code"
-    return f"""{in_pod(view, pod, f"sh -c '{copy}'")} >{word(path)}"""
+    command = f"sh -c '{as_one_line(PRINT_BACKUP)}' sh {database} {database.schema}"
+    return f"{in_pod(view, pod, command)} >{word(path)}.$(date +%Y%m%d-%H%M%S).backup"
 
 
 def poll_status_until(view: ClusterView, description: str) -> str:

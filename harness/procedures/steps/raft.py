@@ -21,7 +21,7 @@ from harness.util.quoting import clean, word
 class Backup(Step):
     """Save a standalone copy of a database, as the last resort for a recovery.
 
-    If ``source`` names a node, copy the file of that node's server, regardless of which cluster it belongs to.
+    If ``source`` names a node, copy the database of that node's server, regardless of which cluster it belongs to.
     """
 
     database: Database
@@ -41,7 +41,7 @@ class Backup(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if self.source:
-            path = f"{clean(self.source)}-{self.database.file}.backup"
+            path = f"{clean(self.source)}-{self.database.file}"
             return (lines.copy_database_out(view, lines.find_pod_name(view, self.source), self.database, path),)
         return (lines.run_via_plugin(view, self.database, "backup"),)
 
@@ -63,9 +63,13 @@ class Backup(Step):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         """Take the backup from ``source`` if it is set. Otherwise try the followers first and the leader last.
 
-        A backup needs several times the file's size in container memory, so the kernel may OOM-kill the server. Losing
+        A backup needs many times the file's size in container memory, so the kernel may OOM-kill the server. Losing
         a follower is less disruptive than losing the leader.
         """
+        central = view.workload(CENTRAL)
+        if self.source and central is not None and central.replicas == 0 and view.central_pod(self.source) is None:
+            # An earlier attempt has stopped ovn-central. A recovery keeps the original file anyway.
+            return Reply(0, f"skipped: {CENTRAL} is stopped")
         leader = view.leader(self.database)
         statuses = dict(view.statuses(self.database))
         voters = [

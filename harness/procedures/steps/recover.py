@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
+from harness.cluster._copy_scripts import CHECK_CONVERSION, as_one_line
 from harness.cluster.backup_file import INSTALLATION_ID_OPTION, BackupFile, read_backup
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import Refused, StepFailed
-from harness.executor import Executor, Reply
+from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
@@ -50,6 +51,51 @@ def _find_running_pod(view: ClusterView) -> Pod | None:
         ),
         None,
     )
+
+
+def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *arguments: str) -> str:
+    """Return the command that converts and loads a file on ``node``, and then runs the script ``then``.
+
+    The script receives ``directory`` as ``$1``, followed by ``arguments``, of which the first is the file.
+    """
+    path = word(directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+    command = f"sh -c {word(as_one_line(CHECK_CONVERSION + then))} sh {path} {' '.join(map(word, arguments))}"
+    where = f"on {clean(node)}, in a container of the {CENTRAL} image with the database directory mounted"
+    return with_comment(command, where, CommentKind.LOCATION)
+
+
+@dataclass(frozen=True)
+class CheckCopy(Step):
+    """Check that :class:`FoundCluster` can keep every row of the copy on ``node``, before anything is stopped.
+
+    The step converts the copy in a temporary directory, and loads the result. ``source`` is the name of the copy if it
+    was set aside, or else "".
+    """
+
+    database: Database
+    node: str
+    directory: str
+    source: str = ""
+    read_only: ClassVar[bool] = True
+    heading = "check that the copy of {0.database} on {0.node} loads completely"
+    done = "the command prints: the copy loads completely"
+    on_node = True
+    unseen = True
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        file = self.source or self.database.file
+        return (_convert_on_node(view, self.node, self.directory, "echo the copy loads completely", file),)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        reply = check_conversion(executor, self.database, self.node, self.source)
+        todo = "fix this error and rerun this command, or select another copy with --copy"
+        if not self.source and self.node in dict(view.statuses(self.database)):
+            compact = f"ovn-appctl -t {self.database.control} ovsdb-server/compact {self.database.schema}"
+            command = lines.in_pod(view, lines.find_pod_name(view, self.node), compact)
+            todo += (
+                f". If the log has a gap, do not restart the server, and rewrite the file from its memory: {command}"
+            )
+        return self.accepted(reply, todo, "a recovery from this copy could lose rows, so it was not started")
 
 
 @dataclass(frozen=True)
@@ -120,9 +166,9 @@ class StopCentral(Step):
 class FoundCluster(Step):
     """Bootstrap a single-server cluster from the copy on ``node``.
 
-    The step uses ``ovsdb-tool cluster-to-standalone`` and ``create-cluster``. The copy is not modified, and is
-    hard-linked to a second name before the new file replaces it. ``source`` is the name of the copy if it was set
-    aside, or else "".
+    The step converts the copy by Raft's rules, loads the result and passes it to ``ovsdb-tool create-cluster``. The
+    copy is not modified, and is hard-linked to a second name before the new file replaces it. ``source`` is the name
+    of the copy if it was set aside, or else "".
 
     A server runs briefly on the new file to write the first log entry. Without that entry, check-cluster reports the
     file as empty, and Kube-OVN's start script would replace it.
@@ -143,21 +189,16 @@ class FoundCluster(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         file = self.database.file
-        old = word(self.source or file)
-        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        convert = f"rm -f {file}.standalone {file}.new && ovsdb-tool cluster-to-standalone {file}.standalone {old}"
-        address = f"$(ovsdb-tool db-local-address {old} | sed {word(f's/:.*:/:[{self.address}]:/')})"
-        create = f"ovsdb-tool create-cluster {file}.new {file}.standalone {address}"
-        serve = f"ovsdb-server --detach --no-chdir --pidfile=$PWD/pid --unixctl=$PWD/ctl {file}.new"
-        check = f"sleep 3 && ovs-appctl -t $PWD/ctl exit && ovsdb-tool check-cluster {file}.new"
-        cluster = f"$(ovsdb-tool db-cid {old} | cut -c-{ID_DIGITS})"
-        keep_copy = f"ln {old} {file}{LAST_COPY}{cluster}-$(date +%s)"
+        address = '$(ovsdb-tool db-local-address "$2" | sed "s/:.*:/:[$3]:/")'
+        create = f'ovsdb-tool create-cluster $d/new $d/db "{address}"'
+        serve = "ovsdb-server --detach --no-chdir --pidfile=$PWD/pid --unixctl=$PWD/ctl $d/new"
+        check = "sleep 3 && ovs-appctl -t $PWD/ctl exit && ovsdb-tool check-cluster $d/new"
+        cluster = f'$(ovsdb-tool db-cid "$2" | cut -c-{ID_DIGITS})'
+        keep_copy = f'ln "$2" {file}{LAST_COPY}{cluster}-$(date +%s)'
         others = f"{self.database.header} {file}" if self.source else self.database.header
         set_aside = f"for f in {others}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
-        install = f"mv {file}.new {file} && rm {file}.standalone"
-        where = f"on {clean(self.node)}, in a container of the {CENTRAL} image with the database directory mounted"
-        command = " && ".join((f"cd {directory}", convert, create, serve, check, keep_copy, set_aside, install))
-        return (with_comment(command, where, CommentKind.LOCATION),)
+        install = " && ".join((create, serve, check, keep_copy, set_aside, f"mv $d/new {file}"))
+        return (_convert_on_node(view, self.node, self.directory, install, self.source or file, self.address),)
 
     def undo(self, view: ClusterView) -> str:
         return (

@@ -9,6 +9,7 @@ import os
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path
+from uuid import UUID
 
 import pytest
 
@@ -24,6 +25,7 @@ from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations import backup as backup_operation
 from harness.operations.backup_store import LOCK_FILE, STAGING_DIRECTORY, BackupStore, open_store
 from harness.util import private_files
+from tests.support.backups import insert, write_backup
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 from tests.support.operations.operators import Operators
@@ -32,7 +34,8 @@ NB, SB = DATABASES
 
 
 def database_with(database: Database, rows: int) -> bytes:
-    return as_standalone([{"name": database.schema}, {"Address_Set": {str(row): {} for row in range(rows)}}])
+    schema = {"name": database.schema, "tables": {"Address_Set": {"columns": {"name": {"type": "string"}}}}}
+    return as_standalone([schema, {"Address_Set": {str(UUID(int=row + 1 << 96)): {} for row in range(rows)}}])
 
 
 class Backups:
@@ -290,3 +293,12 @@ def test_backup_during_locked_run_uses_separate_directory_in_pod(backups, tmp_pa
     assert holder.backup(NB, "kube-ovn-control-plane").ok
     assert f"/etc/ovn/{COPY_DIRECTORY}" in commands
     holder.close()
+
+
+@pytest.mark.usefixtures("real_ovsdb")
+def test_old_backup_is_retained_if_it_loads_only_in_part(backups):
+    complete, partial = backups.add_old(1), backups.add_old(2)
+    write_backup(partial / NB.file, insert(1, "retried"), insert(2, "retried"))
+    result = backups.create("--keep", "1", code=ExitCode.FAILED)
+    assert result["deleted"] == [str(complete)]
+    assert [(old["path"], old["reason"]) for old in result["retained"]] == [(str(partial), "unreadable")]

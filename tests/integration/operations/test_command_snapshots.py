@@ -40,6 +40,7 @@ OFFLINE = {
     "apply": ("apply", *REMOVE, *SIM),
     "lint": ("lint", "remove.sh", "--node", OLD_NODE),
     "gate": ("gate", "remove.sh", "--members", "3", "--runs", "1", "--replays", "0", "--jobs", "1"),
+    "convert": ("convert", "missing.backup", "new.backup"),
     "init": ("init",),
     "lab": ("lab", "event"),
 }

@@ -6,10 +6,10 @@ import base64
 import gzip
 import os
 import re
-import shlex
 import subprocess
-from collections.abc import Callable
-from importlib import resources
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -17,39 +17,38 @@ import pytest
 from harness.cluster import Database
 from harness.executors.kube import ovsdb_commands
 from harness.procedures.steps import command_lines as lines
-from tests.support.views import healthy
+from tests.support.kept_rows import routes
+from tests.support.kept_rows.servers import create_cluster, wait_until
 
 NB = Database.NB
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 
 
 def manual_command(_file: Path) -> list[str]:
-    """Return the part of a plan's manual backup command that runs in the container (after ``--``)."""
-    line = lines.copy_database_out(healthy(3).view(), "pod", NB, "backup")
-    return shlex.split(line.partition(" -- ")[2].rpartition(" >")[0])
+    return routes.printed_backup_command()
 
 
-def plan_script_command(file: Path) -> list[str]:
-    text = resources.files("harness.report").joinpath("plan_functions.sh").read_text(encoding="utf-8")
-    script = re.search(r"copy='(cd /etc/ovn.*?)'\n", text, re.DOTALL)
-    assert script is not None
-    return ["sh", "-c", script[1], str(file)]
+def plan_script_command(_file: Path) -> list[str]:
+    return routes.plan_script_backup_command()
 
 
 def kube_backend_command(file: Path) -> list[str]:
-    return ["sh", "-c", ovsdb_commands._BACKUP_SCRIPT, "backup", f"/etc/ovn/{lines.COPY_DIRECTORY}", str(file)]
+    arguments = f"/etc/ovn/{lines.COPY_DIRECTORY}", str(file), NB.value, NB.schema
+    return ["sh", "-c", ovsdb_commands._BACKUP_SCRIPT, "backup", *arguments]
 
 
 @pytest.fixture
-def file(tmp_path: Path) -> Path:
-    path = tmp_path / NB.file
-    command = ["ovsdb-tool", "create-cluster", path, "/usr/share/ovn/ovn-nb.ovsschema", "tcp:127.0.0.1:6643"]
-    subprocess.run(command, check=True, capture_output=True)
-    return path
+def file() -> Iterator[Path]:
+    """The database file of a running server."""
+    with tempfile.TemporaryDirectory() as directory:
+        (server,) = create_cluster(Path(directory), members=1)
+        with closing(server):
+            wait_until(server.start().is_connected, "the server")
+            yield server.file
 
 
 def run(args: list[str], file: Path, **environment: str) -> subprocess.CompletedProcess[bytes]:
-    local_args = [arg.replace("/etc/ovn", str(file.parent)) for arg in args]
+    local_args = [re.sub("/etc/ovn|/var/run/ovn", str(file.parent), arg) for arg in args]
     return subprocess.run(local_args, env={**os.environ, **environment}, capture_output=True, check=False, timeout=60)
 
 
@@ -57,8 +56,8 @@ def run(args: list[str], file: Path, **environment: str) -> subprocess.Completed
 def test_copy_outputs_database_and_removes_temporary_files(
     build_command: Callable[[Path], list[str]], file: Path
 ) -> None:
+    before = {path.name for path in file.parent.iterdir()}
     (file.parent / lines.COPY_DIRECTORY).mkdir()  # Simulate the leftovers of a dropped connection.
-    before = {file.name, f".{file.name}.~lock~"}
     result = run(build_command(file), file)
     assert result.returncode == 0, result.stderr
     content = (

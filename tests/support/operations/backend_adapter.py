@@ -129,8 +129,10 @@ async def gunzip(call: ProgramCall) -> int:
     return 0
 
 
-async def emulate_restore(lab: SimulatedExecutor, pod: dict[str, Any], call: ProgramCall) -> int:
-    """Emulate ``ovsdb-client restore`` by calling the simulator's ``restore`` method."""
+async def emulate_restore(lab: SimulatedExecutor, pod: dict[str, Any], client: Any, call: ProgramCall) -> int:
+    """Emulate ``ovsdb-client restore`` with the simulator's ``restore`` method. The lab's ``client`` runs a backup."""
+    if call.words[1] == "backup":
+        return await client(call)
     assert call.words[1] == "restore"
     assert await call.streams.read()
     database = next(candidate for candidate in Database if candidate.schema == call.words[3])
@@ -183,7 +185,8 @@ class LabJob:
         if status and setting in api.endings:
             self._result = ExecResult(ExecOutcome.DONE, 0, status + api.endings[setting], b"", "")
             return
-        shell.programs = {**shell.programs, "gunzip": gunzip, "ovsdb-client": partial(emulate_restore, api.lab, pod)}
+        client = partial(emulate_restore, api.lab, pod, shell.programs["ovsdb-client"])
+        shell.programs = {**shell.programs, "gunzip": gunzip, "ovsdb-client": client}
         work = api.containers.run(shell, list(command), Streams(printed.extend, stderr.extend, read))
         try:
             while work.send(None) is None:  # Shell loops yield to let other tasks run.

@@ -285,7 +285,7 @@ def test_backup_memory_check_fails_if_conversion_would_exceed_free_memory(
         ["sh", "-c", f"size={megabytes * 1024}\n{script}"], capture_output=True, text=True, check=False
     )
     assert (process.returncode == 0) == fits
-    assert mentions(process.stderr, f"{7 * megabytes * 1024} KiB") != fits
+    assert mentions(process.stderr, f"{10 * megabytes * 1024} KiB") != fits
 
 
 def test_backup_file_is_readable_only_by_owner(server: ApiServer, api: ApiServerClient, tmp_path: Path) -> None:

@@ -87,7 +87,7 @@ def test_recover_is_refused_until_all_unreachable_members_are_declared_gone():
     assert partial.exit_code == 3
 
 
-@pytest.mark.parametrize(("file", "text"), [("plan.sh", ", run: cd /etc/"), ("plan.md", ":\n```bash\ncd /etc/")])
+@pytest.mark.parametrize(("file", "text"), [("plan.sh", ", run: sh -c "), ("plan.md", ":\n```bash\nsh -c ")])
 def test_exported_plan_names_node_and_container_for_bootstrap(file, text, tmp_path):
     result = ovnswap("plan", "recover", *LOST, *GONE, "-f", str(tmp_path / file))
     assert result.exit_code == 0, result.output
@@ -324,7 +324,7 @@ def test_recover_uses_backups_left_by_start_script():
     assert plan.target.node == C
     bootstraps = [step for step in plan.steps if isinstance(step, FoundCluster)]
     assert [step.source for step in bootstraps] == [f"{db.file}.backup-1766390000-ab12c2" for db in DATABASES]
-    assert f"cluster-to-standalone ovnnb_db.db.standalone {bootstraps[0].source}" in bootstraps[0].commands(view)[0]
+    assert f" sh /etc/origin/ovn {bootstraps[0].source} " in bootstraps[0].commands(view)[0]
 
 
 @pytest.mark.parametrize("moved", [(B, C), (A, B, C)])

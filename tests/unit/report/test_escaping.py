@@ -117,7 +117,7 @@ def run(lines: str, where: Path) -> None:
     assert "command not found" not in done.stderr
     assert "syntax error" not in done.stderr
     files = sorted(path.name for path in where.iterdir())
-    assert all(name.endswith(("ovnnb_db.db.backup", "ovnsb_db.db.backup")) for name in files), (files, lines)
+    assert all(re.search(r"ovn[ns]b_db\.db\.[\d-]+\.backup$", name) for name in files), (files, lines)
 
 
 @pytest.fixture

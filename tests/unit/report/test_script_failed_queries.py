@@ -14,7 +14,9 @@ from harness.report.plan_script import required_functions
 POD = "one|node1|10.0.0.1|Running|True|2026-01-01||"
 LIST_PODS = f"*'get pod'*) echo '{POD}' ;;"
 RUN_HERE = """*' sh -'*) while [ "$1" != sh ]; do shift; done
-  exec sh "$2" "$(printf %s "$3" | sed "s|/etc/ovn|$PWD|; s|/sys/fs/cgroup|$PWD|")" "$PWD/ovnnb_db.db" ;;"""
+  script=$(printf %s "$3" | sed "s|/etc/ovn|$PWD|; s|/sys/fs/cgroup|$PWD|")
+  if [ "$4" = sh ]; then shift 3; exec sh -c "$script" "$@"; fi
+  exec sh "$2" "$script" "$PWD/ovnnb_db.db" ;;"""
 
 
 def run(tmp_path: Path, script: str, **programs: str) -> subprocess.CompletedProcess[str]:
@@ -52,9 +54,9 @@ def test_backup_limits_memory_and_falls_back_to_clustered_file(tmp_path):
     (tmp_path / "ovnnb_db.db").write_text("clustered")
     (tmp_path / "memory.max").write_text(f"{1000 << 20}\n")
     (tmp_path / "memory.current").write_text(f"{600 << 20}\n")
-    done = call(tmp_path, "back_up nb node1", f"{LIST_PODS}\n{RUN_HERE}", ovsdb_tool="ulimit -v >limit; exit 134")
+    done = call(tmp_path, "back_up nb node1", f"{LIST_PODS}\n{RUN_HERE}", ovsdb_client="ulimit -v >limit; exit 134")
     assert done.returncode == 0, done.stderr
-    assert int((tmp_path / "limit").read_text()) >> 10 == 300
+    assert int((tmp_path / "limit").read_text()) >> 10 == 200
     assert [path.read_text() for path in tmp_path.glob("*.backup")] == ["clustered"]
 
 

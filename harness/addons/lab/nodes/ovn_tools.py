@@ -12,6 +12,7 @@ from functools import partial
 from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
+from fake_raft.disk import Header as FileHeader
 from fake_raft.status import CommandReply
 from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
@@ -22,11 +23,13 @@ from harness.addons.lab.shell.filesystem import (
     NoFile,
     as_bytes,
     as_disk,
+    is_loaded_completely,
     parse_standalone,
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD
 from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
@@ -103,12 +106,12 @@ class OvnTools:
         return 0
 
     async def _run_ovsdb_client(self, call: ProgramCall) -> int:
-        """Run ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation on external_ids.
+        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation on external_ids.
 
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
         """
         options, args = split_options(call.words)
-        schema, operation = args[2:] if args[:1] == ["restore"] else [], None
+        schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
         with suppress(ValueError, IndexError, TypeError):
             if args[0] == "transact":
                 name, operation = json.loads(args[2])
@@ -116,8 +119,11 @@ class OvnTools:
         database = next((db for db in DATABASES if schema == [db.schema]), None)
         if database is None:
             raise Unknown(
-                f"ovsdb-client {' '.join(call.words)}: the lab supports only restore and external_ids transactions"
+                f"ovsdb-client {' '.join(call.words)}: the lab supports only backup, restore and external_ids "
+                "transactions"
             )
+        if args[0] == "backup":
+            return await self._print_backup(call, database, args[1], float(options.get("timeout") or 10))
         await call.streams.read()
         server = self._machine.server(database)
         if server is None:
@@ -146,6 +152,19 @@ class OvnTools:
             ]
             selected = {"rows": [{"external_ids": ["map", json.loads((values or ["[]"])[-1])]}]}
             call.write(json.dumps([selected if operation["op"] == "select" else {"count": 1}]) + "\n")
+        return 0
+
+    async def _print_backup(self, call: ProgramCall, database: Database, remote: str, timeout: float) -> int:
+        """Print the rows that the server has committed, as a standalone database."""
+        if not remote.startswith("unix:"):
+            raise Unknown(f"ovsdb-client backup {remote}: the lab supports only the local server's socket")
+        server = self._machine.server(database)
+        if server is not None and server.paused:
+            await self._sleep(timeout)
+            return TIMEOUT_EXIT_CODE
+        if server is None or (rows := server.rows()) is None:
+            return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
+        call.streams.out(to_standalone(Disk(FileHeader(database.schema, "", "", None, data=tuple(rows)))))
         return 0
 
     # -- ovn-appctl -----------------------------------------------------------------------------------------------
@@ -311,6 +330,8 @@ class OvnTools:
                 return 0
             if verb == "create-cluster" and len(rest) == 3:
                 return self._create_database(call, *rest)
+            if verb == "query" and rest[1:] == ["[]"]:
+                return _load_to_end_record(call, rest[0])
             if verb == "check-cluster" and rest:
                 disks = [self._load_disk(call, path) for path in rest]
                 if all(disk.empty for disk in disks):
@@ -411,6 +432,17 @@ def _read_content(call: ProgramCall, path: str) -> FileContent:
         return call.shell.files.read(path)
     except NoFile as problem:
         raise NoFile(f"I/O error: {path}: open failed ({problem})") from None
+
+
+def _load_to_end_record(call: ProgramCall, path: str) -> int:
+    """Load a standalone file that ends with :data:`END_RECORD`, which is reported only if the load reaches it."""
+    content = as_bytes(_read_content(call, path))
+    if not content.endswith(END_RECORD):
+        raise Unknown(f"ovsdb-tool query {path}: not supported by the lab")
+    content = content.removesuffix(END_RECORD)
+    if parse_standalone(content) is None:
+        return call.fail(f"ovsdb error: {path}: not a valid standalone database")
+    return call.fail(f"unknown table: {END_MESSAGE}") if is_loaded_completely(content) else 0
 
 
 def _create_file(call: ProgramCall, path: str, content: FileContent) -> None:

@@ -307,7 +307,7 @@ async def _read_lines(call: ProgramCall, paths: list[str]) -> list[str]:
 
 
 async def grep(call: ProgramCall) -> int:
-    options, rest = split_options(call.words, "eABm", "EFPGvcoqiwxsah")
+    options, rest = split_options(call.words, "eABm", "EFPGvcoqiwxsahn")
     options |= {"egrep": {"E": ""}, "fgrep": {"F": ""}}.get(call.name, {})
     if "e" not in options and not rest:
         return call.fail("usage: grep [OPTION]... PATTERNS [FILE]...", 2)
@@ -333,9 +333,10 @@ async def grep(call: ProgramCall) -> int:
     context = {
         index + offset for index in matches for offset in range(-int(options.get("B", 0)), int(options.get("A", 0)) + 1)
     }
-    output = [line for index, line in enumerate(lines) if index in context]
+    selected = [(index, line) for index, line in enumerate(lines) if index in context]
     if "o" in options:
-        output = [match["kept"] for line in output for match in compiled.finditer(line) if match["kept"]]
+        selected = [(at, match["kept"]) for at, line in selected for match in compiled.finditer(line) if match["kept"]]
+    output = [f"{index + 1}:{line}" if "n" in options else line for index, line in selected]
     call.write_lines([] if "q" in options else [str(len(matches))] if "c" in options else output)
     return int(not matches)
 
@@ -601,6 +602,15 @@ async def df(call: ProgramCall) -> int:
     )
     call.write(f"Filesystem {'Size' if 'h' in options else '1K-blocks'} Used Available Use% Mounted on\n")
     return call.write_lines(f"/dev/sda1 {size} {half} {half} 50% {path}" for path in paths or ["/"])
+
+
+async def truncate(call: ProgramCall) -> int:
+    """Implement ``truncate -s BYTES`` for shortening an existing file."""
+    options, paths = split_options(call.words, "s", "")
+    if not options.get("s", "").isdecimal() or len(paths) != 1:
+        raise Unknown(f"truncate {' '.join(call.words)}: not supported by the lab")
+    call.shell.files.write(paths[0], (await _read_input(call, paths))[: int(options["s"])])
+    return 0
 
 
 async def du(call: ProgramCall) -> int:
@@ -897,7 +907,7 @@ def standard_programs(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[
 _PROGRAMS: Mapping[str, ShellProgram] = {
     **{
         program.__name__: program
-        for program in (ls, cat, rm, ln, mkdir, touch, stat, mktemp, find, tar, df, du, gunzip)
+        for program in (ls, cat, rm, ln, mkdir, touch, stat, mktemp, find, tar, df, du, gunzip, truncate)
     },
     **{
         program.__name__: program

@@ -21,18 +21,32 @@ tool() {
 
 inspect() { tool db-cid "$1" && tool show-log "$1"; }
 
-describe() { # Print the file's header and the last value of each field.
+# summarize: print the last configuration, entry, commit index and date by Raft's rules. An entry replaces those from
+# its index on. A gap ends the log, and is reported like an error of ovsdb-tool.
+summarize() {
+  awk '
+    /^ prev_index: / { last = $2 }
+    /^ term: / { term = $0 }
+    /^ index: / && $2 > last + 1 || /^ commit_index: / && $2 > last { gap = 1; exit }
+    /^ index: / { last = $2; entry = term "\n" $0; servers[last] = servers[last - 1] }
+    /^ servers: / { servers[last] = $0 }
+    /^ commit_index: / { commit = $0 }
+    /^ [0-9]/ { date = $0 }
+    /^exit / { status = $0 }
+    END {
+      if (gap) status = "exit 1\nlog: gap in the Raft log: the file lacks entry " (last + 1)
+      print servers[last] "\n" entry "\n" commit "\n" date "\n" status
+    }' | grep .
+}
+
+describe() { # Print the file's header and the summary of its log.
   log=$({
     inspect "$1" 2>/dev/null
     printf '\nexit %s\n' "$?"
   } | grep -aoE "^($fields|[0-9a-f-]{36}\$|exit [0-9]+\$)")
   echo "$log" | grep -E '^( server_id| prev_|[0-9a-f-]{36}$)'
-  echo "$log" | grep '^ servers: ' | tail -n 1
-  echo "$log" | grep -B1 '^ index: ' | tail -n 2
-  echo "$log" | grep '^ commit_index: ' | tail -n 1
-  echo "$log" | grep '^ [0-9]' | tail -n 1
+  echo "$log" | summarize
   status=$(echo "$log" | tail -n 1)
-  echo "$status"
   [ "$status" = 'exit 0' ] || inspect "$1" 2>&1 >/dev/null | sed 's/^/log: /'
 }
 

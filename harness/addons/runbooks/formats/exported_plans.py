@@ -84,7 +84,7 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
     The result holds the plan, the line number and title of each step, and the invalid lines. The plan's nodes are
     checked against the cluster only if ``view`` is given.
     """
-    lines = [line.rstrip() for line in remove_cluster_check(text).splitlines()]
+    lines = remove_cluster_check("".join(f"{line.rstrip()}\n" for line in text.splitlines())).splitlines()
     head = next((match for line in lines if (match := PLAN_MARKER_PATTERN.fullmatch(line))), None)
     if head is None:
         return _read_script(text, view)

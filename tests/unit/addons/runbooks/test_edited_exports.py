@@ -19,7 +19,8 @@ from tests.support.cli import SIM, ovnswap
 OLD, NEW = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 ONE_RUN = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kubernetes", "1.20", "--ovs", "3.1")
 ONE_RUN += ("--kube-ovn", "v1.13.15")
-BACKUP = "kubectl ko nb backup"
+BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup"
+"""The end of the command that backs up nb."""
 
 
 @cache
@@ -71,7 +72,7 @@ def test_edited_command_becomes_step(form: str, old: str, new: str, added: steps
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        (BACKUP, f"# Keep the file for a week.\n\n{BACKUP}  \necho done"),
+        (BACKUP, f"{BACKUP}  \n# Keep the file for a week.\n\necho done"),
         ("## 3. ", "## Notes\nAsk the network team first.\n## 3. "),
         ("daemonset/ovs-ovn -n kube-system\n", "daemonset/ovs-ovn -n kube-system --timeout=10m\n"),
     ],

@@ -77,6 +77,14 @@ def test_sample_runbooks_have_no_findings_except_incomplete_health_check_before_
     assert lint_text(ADD_RUNBOOK, healthy(3, 1).view(), D) == []
 
 
+def test_lint_counts_ovsdb_client_backup_as_backup() -> None:
+    text = REMOVAL
+    for name, schema in (("nb", "OVN_Northbound"), ("sb", "OVN_Southbound")):
+        backup = f"kubectl exec <POD> -- ovsdb-client backup unix:/var/run/ovn/ovn{name}_db.sock {schema} >{name}.db"
+        text = text.replace(f"kubectl ko {name} backup", backup)
+    assert {finding.rule for finding in lint_text(text, healthy(5, 1).view(), C)} == BASELINE_RULES
+
+
 REMOVAL_MISTAKES = [
     ("ONE-DATABASE", drop_lines(REMOVAL, "sb kick"), 6),
     ("NO-KICK", drop_lines(REMOVAL, "nb kick", "sb kick"), 17),

@@ -508,7 +508,7 @@ def test_deleting_section_from_export_removes_its_step() -> None:
     [
         ("kube-ovn/role-\n```", "kube-ovn/role-\nrm -rf /etc/origin/ovn\n```", "not understood"),
         ("--replicas=2\n```", "--replicas=1\n```", "other steps"),
-        ("```bash\nkubectl ko nb backup\n```", "", "other steps"),
+        (f"```bash\n{steps.Backup(Database.NB).commands(healthy(3).view())[0]}\n```", "", "other steps"),
         ('172.18.0.4"', '172.18.0.9"', "not understood"),
         ('"replicas": 2, "seal"', '"replicas": 1, "seal"', "same steps"),  # The commands are authoritative.
         ("## 1. ", "```\nkubectl ko nb kick 1234\n```\n## 1. ", "not understood"),

@@ -1,0 +1,161 @@
+"""Shell functions that copy a database without losing rows. Every backend and every export runs this text.
+
+``ovsdb-tool cluster-to-standalone`` must never run on a member's own file. It copies every log entry, including those
+that a later leader overwrote, and it ignores gaps. OVSDB then stops loading the result at the first constraint
+violation, without an error (``ovsdb_file_read__`` in ovsdb/file.c).
+
+The text has no single quotes, so that it fits in ``sh -c '...'``. Each line ends with a separator, so that
+:func:`as_one_line` can join the lines.
+"""
+
+from __future__ import annotations
+
+from harness.cluster.names import COPY_DIRECTORY
+
+CONVERSION_DIRECTORY = "ovnswap-convert"
+"""The temporary directory next to a member's file, in which a recovery converts that file."""
+
+END_RECORD = b'OVSDB JSON 17 03c5d1d426aca0aead4637100a86349e878452ee\n{"EndOfFile":{}}\n'
+"""A record that changes a table which no schema has. ovsdb-tool reports it only if all earlier records were loaded."""
+
+END_MESSAGE = "No table named EndOfFile."
+
+LOAD = r"""load() {
+  length=$(wc -c <"$1") || return;
+  echo "OVSDB JSON 17 03c5d1d426aca0aead4637100a86349e878452ee" >>"$1";
+  echo "{\"EndOfFile\":{}}" >>"$1";
+  said=$(ovsdb-tool query "$1" "[]" 2>&1) && code=0 || code=$?;
+  truncate -s "$length" "$1" || return;
+  case $code:$said in
+    *"No table named EndOfFile.") return 0 ;;
+    0:*) code=1 said="a transaction violates a constraint" ;;
+  esac;
+  echo "the copy does not load completely: $said" | cut -c -300 >&2;
+  return "$code";
+};
+"""
+"""Defines ``load FILE``, which fails unless OVSDB loads the standalone FILE up to its last record.
+
+It temporarily appends :data:`END_RECORD`, so FILE must be a scratch copy.
+"""
+
+# The function prepares NEW.log, a copy of FILE that cluster-to-standalone converts correctly, in these steps:
+#
+# 1. A record takes two lines. A torn last record is dropped, as a server would do.
+# 2. grep lists the Raft indexes. The transaction is the only array in a log entry, so the entry's own index comes
+#    before the first bracket or after the last one. That excludes columns with the name "index".
+# 3. awk applies Raft's rule (raft_apply_record in ovsdb/raft.c): an entry replaces the entry with the same index and
+#    all entries after it. It prints the sed commands that delete these lines, and fails at a gap.
+# 4. Older releases of ovsdb-tool, including 3.1.0, ignore the new schema in a conversion record. If such a record
+#    contains all rows, the log restarts from it, after a header with the new schema.
+#
+# Uncommitted entries at the end of the log are kept, because the leader may have acknowledged them to a client.
+CONVERT = r"""convert() {
+  log=$2.log;
+  cat "$1" >"$log" || return;
+  end=$(($(wc -l <"$log") / 2 * 2));
+  key="\"index\":[0-9]+";
+  LC_ALL=C grep -naoE "^[{][^[]*$key|${key}[^]]*\$|\"(prev|commit)_index\":[0-9]+" "$log" >"$2.index" ||
+    { echo "cannot read the Raft log in $1" >&2; return 1; };
+  edits=$(awk -F : -v end="$end" "\$1 > end { exit }
+    { i = \$0; sub(/.*index.:/, \"\", i); i += 0 }
+    /prev_index/ { last = i; next }
+    /commit_index/ { if (i <= last) next; i++ }
+    i > last + 1 { print last + 1; exit 1 }
+    i <= last { printf \"%d,%dd;\", at[i] - 1, \$1 - 2 }
+    { at[i] = \$1; last = i }" "$2.index") ||
+    { echo "gap in the Raft log: $1 lacks entry ${edits##*;}" >&2; return 1; };
+  sed -i "$edits$((end + 1)),\$d" "$log" || return;
+  at=$(LC_ALL=C grep -naE "\"data\":[[][{].*[}],[{]" "$log" | cut -d : -f 1 | tail -n 1);
+  if [ -n "$at" ]; then
+    sed -n "${at}p" "$log" | head -c 1000000 | sed "s/^[^[]*.//; s/},{.*/}/" >"$2.schema" &&
+      ovsdb-tool create-cluster "$2.rest" "$2.schema" tcp:127.0.0.1:1 &&
+      tail -n "+$((at - 1))" "$log" >>"$2.rest" && mv "$2.rest" "$log" || return;
+  fi;
+  ovsdb-tool cluster-to-standalone "$2" "$2.log" && rm "$log" && load "$2";
+};
+"""
+"""Defines ``convert FILE NEW``, which writes the rows of the clustered FILE to the standalone file NEW, and loads it.
+
+It needs :data:`LOAD`. NEW must be in a scratch directory, because temporary files remain next to it.
+"""
+
+MAX_SERVER_COPY_KIB = 100 * 1024
+"""The largest file whose database is copied from its server. The server handles no Raft messages while it replies."""
+
+SERVER_COPY_MEMORY_FACTOR = 40
+"""The free memory that a copy from the server requires, as a multiple of the size of the database file.
+
+The client is limited to one half. The other half is for the server's reply, which cannot be limited.
+"""
+
+DUMP = rf"""dump() (
+  [ "$size" -le {MAX_SERVER_COPY_KIB} ] || exit;
+  if [ -n "$free" ]; then
+    [ "$free" -ge "$(({SERVER_COPY_MEMORY_FACTOR} * size))" ] || exit;
+    ulimit -c 0;
+    ulimit -v "$((free / 2))";
+    ulimit -f "$(($(df --output=avail -B 1K /etc/ovn | tail -n 1)))";
+  fi 2>/dev/null;
+  socket=unix:/var/run/ovn/ovn$1_db.sock;
+  ovsdb-client --timeout=120 backup "$socket" "$2" >"$3" && load "$3";
+);
+"""
+"""Defines ``dump nb|sb SCHEMA NEW``, which writes the running server's rows to the standalone file NEW, and loads it.
+
+It needs :data:`LOAD`, and the KiB of the database file and of free memory in ``$size`` and ``$free``. It fails without
+contacting the server if the container cannot afford the copy. NEW also contains each column's default value, so it can
+be much larger than the database file. ``ulimit -f`` counts blocks of 512 bytes, so half of the disk space stays free.
+"""
+
+# The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB of
+# ephemeral-storage (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0).
+PRINT_BACKUP = rf"""{LOAD}{DUMP}cd /etc/ovn || exit;
+file=ovn$1_db.db d={COPY_DIRECTORY};
+size=$(du -k "$file" | cut -f 1);
+if [ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$size" ]; then
+  echo "no room for a copy" >&2; exit 1;
+fi;
+free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
+free=${{free% kB}};
+g=/sys/fs/cgroup; m=$g/memory/memory;
+max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null);
+case $max in "" | max) ;; *)
+  used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null);
+  cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file);
+  cache=${{cache#* }}; own=$(((max - used + cache) / 1024));
+  [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
+esac;
+chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
+if dump "$1" "$2" $d/db; then cat $d/db; else
+  echo "warning: saving the clustered file, which is not verified;" >&2;
+  echo "to verify and convert it, run: ovnswap convert FILE NEW_FILE" >&2;
+  cat "$file";
+fi;
+code=$?; rm -rf $d; exit $code
+"""
+"""The script with which exported plans print a backup in an ovn-central container. Its arguments are nb|sb and SCHEMA.
+
+If the server cannot provide the rows, it prints the member's own file, which needs no memory. ``back_up`` in
+``plan_functions.sh`` contains the same text.
+"""
+
+CHECK_CONVERSION = rf"""{LOAD}{CONVERT}cd "$1" || exit;
+d={CONVERSION_DIRECTORY}; size=$(du -k "$2" | cut -f 1);
+if [ "$(df -B 3K --output=avail . | tail -n 1)" -lt "$size" ] 2>/dev/null; then
+  echo "not enough disk space for two files of $size KiB each" >&2; exit 1;
+fi;
+chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d || exit;
+trap "rm -rf $d" EXIT; trap "exit 1" HUP INT TERM;
+convert "$2" $d/db || exit;
+"""
+"""A script that converts and loads the clustered file ``$2`` in the directory ``$1``, and leaves that file unchanged.
+
+Commands that are appended to it find the result in ``$d/db``, which is removed on exit. Two files of the original's
+size are created, and the same amount of disk space must remain free.
+"""
+
+
+def as_one_line(script: str) -> str:
+    """Join the lines of a script in which each line ends with a separator."""
+    return " ".join(line.strip() for line in script.splitlines())
