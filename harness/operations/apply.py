@@ -321,7 +321,9 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
         safe=done or isinstance(outcome.error, StoppedSafe) or between_changes,
         said="" if outcome.error is None else outcome.error.seen,
-        backups=tuple(line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done"),
+        backups=tuple(
+            line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done" and line.reply
+        ),
     )
 
 

@@ -68,8 +68,7 @@ class Backup(Step):
         """
         central = view.workload(CENTRAL)
         if self.source and central is not None and central.replicas == 0 and view.central_pod(self.source) is None:
-            # An earlier attempt has stopped ovn-central. A recovery keeps the original file anyway.
-            return Reply(0, f"skipped: {CENTRAL} is stopped")
+            return None  # An earlier attempt has stopped ovn-central. A recovery keeps the original file anyway.
         leader = view.leader(self.database)
         statuses = dict(view.statuses(self.database))
         voters = [
