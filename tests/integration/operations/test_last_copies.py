@@ -111,7 +111,7 @@ def lost():
     cluster.close()
 
 
-@pytest.mark.parametrize("step", range(1, 13))
+@pytest.mark.parametrize("step", range(1, 15))
 def test_resumed_recovery_uses_newer_copy_that_became_available(step, lost, tmp_path, monkeypatch):
     real = connect_kube_executor(lost, tmp_path, monkeypatch)
 
@@ -126,10 +126,10 @@ def test_resumed_recovery_uses_newer_copy_that_became_available(step, lost, tmp_
     with pytest.raises(InterruptedError):
         recover(B, C, until=step)
     inject_and_wait(lost, 90, (FaultKind.NODE_UP, B))
-    if step == 1:
+    if step <= 3:
         with pytest.raises(NothingToDo):  # ovn-central was not stopped yet.
             recover(B, C)
-    elif step > 8:
+    elif step > 10:
         with pytest.raises(BadInput, match=f"--copy {B}"):  # Clients may have written to the new cluster.
             recover(B, C)
         recover(B, C, copy=B)
