@@ -234,7 +234,7 @@ def test_verdict_line_counts_both_failed_and_attributed_runs() -> None:
 
 def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() -> None:
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)))
-    case = Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(f"20:before:stale-disk@{SECOND}"),))
+    case = Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(f"22:before:stale-disk@{SECOND}"),))
     run = single_run.run(case)
     assert run.verdict is Verdict.UNSAFE
     assert "after the recovery" in Controls().attribution_reason(run)
@@ -250,7 +250,7 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
     """The first node is wiped before the recovery, or when two members are running, and bootstraps a new cluster."""
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)))
     controls = Controls()
-    for hit, where in ((f"20:before:wipe@{FIRST}", "2-member"), (f"1:before:wipe@{FIRST}", "without a recovery")):
+    for hit, where in ((f"22:before:wipe@{FIRST}", "2-member"), (f"1:before:wipe@{FIRST}", "without a recovery")):
         run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(hit),)))
         assert run.ends[-1] == "stopped", "the run must stop instead of joining members to the empty cluster"
         assert where in controls.attribution_reason(run)
