@@ -12,6 +12,7 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES, Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.report._cluster_identity import remove_cluster_check
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
 from tests.support.truth.advice_follower import NODE_SCRIPT
@@ -52,7 +53,8 @@ def follow_plan(lab: Lab, status: str) -> None:
             file.write(run(lab, request[0]))
         plan = ovnswap(*shlex.split(suggestion[1]), "--commands")
     assert plan.exit_code == 0, plan.output
-    text = re.sub(r"\\\n {8}", "", plan.stdout)
+    # The cluster check configures one shell, but each command here runs in a new one. See test_cluster_identity.py.
+    text = re.sub(r"\\\n {8}", "", remove_cluster_check(plan.stdout))
     commands = re.findall(r"(?m)^ {4}([^\s#].*)\n((?: {4}#.*\n)*)", text)
     assert commands
     assignments: dict[str, str] = {}
