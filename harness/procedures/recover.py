@@ -801,6 +801,12 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
     return Plan(ProcedureName.GUARDED, PlanVerb.RECOVER, None, target, tuple(plan_steps), order, notes, tuple(checks))
 
 
+def _serves_rows(view: ClusterView, database: Database, node: str) -> bool:
+    """Check whether the server on ``node`` responds and has rows to back up."""
+    status = dict(view.statuses(database)).get(node)
+    return status is not None and not health.is_joining(status)
+
+
 def _plan_rebuild(
     view: ClusterView,
     losses: list[DatabaseLoss],
@@ -840,7 +846,7 @@ def _plan_rebuild(
     )
     after = tuple(node.address for node in members)
     plan_steps: list[Step] = [
-        steps.Backup(db, sources[db].name) for db in databases if sources[db].name in dict(view.statuses(db))
+        steps.Backup(db, sources[db].name) for db in databases if _serves_rows(view, db, sources[db].name)
     ]
     bootstrapped = [(database, *pair) for database in databases for pair in view.leaders(database)]
     plan_steps += [steps.Backup(db, leader) for db, leader, _ in bootstrapped if leader != sources[db].name]

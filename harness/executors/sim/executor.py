@@ -205,8 +205,11 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         return Reply(reply.code, reply.text)
 
     def backup(self, database: Database, via: str) -> Reply:
-        if self._machine(via).server(database) is None:
+        server = self._machine(via).server(database)
+        if server is None:
             return Reply(1, UNREACHABLE_MESSAGE)
+        if server.disk.joining:
+            return Reply(1, f"cannot read the Raft log in {database.file}")
         return Reply(0, f"simulated/{via}/{database.file}.backup")
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:

@@ -21,7 +21,8 @@ from harness.util.quoting import clean, word
 class Backup(Step):
     """Save a standalone copy of a database, as the last resort for a recovery.
 
-    If ``source`` names a node, copy the database of that node's server, regardless of which cluster it belongs to.
+    If ``source`` names a node, copy the database of that node's server, regardless of which cluster it belongs to. The
+    step does nothing if that server is still joining, because it has no rows.
     """
 
     database: Database
@@ -71,6 +72,8 @@ class Backup(Step):
             return None  # An earlier attempt has stopped ovn-central. A recovery keeps the original file anyway.
         leader = view.leader(self.database)
         statuses = dict(view.statuses(self.database))
+        if self.source in statuses and health.is_joining(statuses[self.source]):
+            return None
         voters = [
             node for node, status in statuses.items() if health.is_voter(view, self.database, host_of(status.address))
         ]

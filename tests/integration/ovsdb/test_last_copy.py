@@ -138,6 +138,8 @@ def test_recover_uses_backup_files_left_by_start_script() -> None:
             subprocess.run(["ovsdb-tool", "join-cluster", file, NB.schema, *addresses], check=True)
         lab.inject(Fault(FaultKind.NODE_UP, (A, B, C)))
         lab.wait(lambda: lab.view().leader(Database.SB), TIMEOUT, "a leader of sb")
+        lab.wait(lambda: len(list(lab.view().statuses(NB))) == 3, TIMEOUT, "the joining nb servers")
+        assert not lab.backup(NB, A).ok
         advice = diagnose(lab.view(), {node: lab.files(node) for node in (A, B, C)})
         assert "ovnswap plan recover" in advice[0].todo
         run(lab, build_plan(PlanRequest("guarded", "recover", ""), lab.view(), lab.files))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -15,7 +16,7 @@ from harness.cluster.file_reading import parse_reading
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import CheckCopy, StopCentral
+from harness.procedures.steps import Backup, CheckCopy, StopCentral
 from harness.runner.runner import run
 from tests.support.kept_rows.routes import plan_script_backup_command
 
@@ -61,6 +62,34 @@ def test_saved_recovery_can_run_again_after_it_stopped_ovn_central(lab):
     lab.scale(CENTRAL, 0)
     lab.wait(lambda: lab.view().central_pod(C) is None, 300, "the pod to stop")
     run(lab, plan)
+    assert not health.all_problems(lab.view())
+
+
+def replace_nb_files_with_join_files(lab):
+    """Do what Kube-OVN's start script does with files that fail its check, and wait until the servers respond."""
+    lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
+    machines = [lab.machines.hosts[node] for node in (A, B, C)]
+    for machine, other in zip(machines, (*machines[1:], machines[0]), strict=True):
+        machine.renamed_files[f"{NB.file}.backup-1766390000-ab12cd"] = machine.disks[NB]
+        assert machine.join(NB, (other.address,)) == ""
+    lab.inject(Fault(FaultKind.NODE_UP, (A, B, C)))
+    lab.wait(lambda: len(list(lab.view().statuses(NB))) == 3, 300, "the nb servers")
+    assert all(health.is_joining(status) for _, status in lab.view().statuses(NB))
+
+
+def test_recovery_does_not_plan_backup_of_joining_server(lab):
+    replace_nb_files_with_join_files(lab)
+    plan = build_plan(PlanRequest("guarded", "recover", ""), lab.view(), lab.files)
+    assert NB not in [step.database for step in plan.steps if isinstance(step, Backup)]
+    run(lab, plan)
+    assert not health.all_problems(lab.view())
+
+
+def test_saved_recovery_skips_backup_of_joining_server(lab):
+    replace_nb_files_with_join_files(lab)
+    assert not lab.backup(NB, A).ok
+    plan = build_plan(PlanRequest("guarded", "recover", ""), lab.view(), lab.files)
+    run(lab, replace(plan, steps=(Backup(NB, A), *plan.steps)))
     assert not health.all_problems(lab.view())
 
 
