@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from difflib import SequenceMatcher
 from typing import NamedTuple
 
+from harness.addons.runbooks.lint import _step_edits
+from harness.addons.runbooks.lint._step_edits import FALLBACK_RULE, find_step_edits, select_rule
 from harness.addons.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -23,27 +24,11 @@ from harness.addons.runbooks.lint.base import (
     Rule,
     build_rule,
 )
-from harness.cluster import CENTRAL
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import (
-    AwaitInOrder,
-    ClearFiles,
-    KeepPodForLast,
-    Label,
-    RolloutStatus,
-    Scale,
-    ScaleIn,
-    SetEnv,
-    SetMinReadySeconds,
-    Step,
-    Unlabel,
-)
-from harness.procedures.steps.projection import explain_swappable
+from harness.procedures.steps import KeepPodForLast, Step
 
-MISSING, MOVED, NEW = "missing", "moved", "new"
-_FALLBACK_RULE = Step.changed
-"""The rule that reports an edited step if no specific rule covers it, or if the plan does not change membership."""
+MISSING, MOVED, NEW = _step_edits.MISSING, _step_edits.MOVED, _step_edits.NEW
 
 
 class PlanEdit(NamedTuple):
@@ -75,71 +60,19 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
     if not order or order == steps:
         return
     lines = [written.line for written in context.book.steps] + [context.last_line]
-    blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
-    # Maps the plan index to the file index of each step that kept its relative order.
-    kept = {block.b + offset: block.a + offset for block in blocks for offset in range(block.size)}
-    moved: dict[int, int] = {}  # Maps a moved step's index in the plan to its index in the file.
-    for number, step in enumerate(order):
-        free = [at for at, other in enumerate(steps) if other == step and at not in (*kept.values(), *moved.values())]
-        if number not in kept and free:
-            moved[number] = free[0]
-    positions = {**kept, **moved}
-    for number, step in enumerate(order):
-        if number not in positions:
-            if isinstance(step, SetEnv) and step in order[:number]:
-                continue  # Omitting this step is harmless, because an earlier step sets the same value.
-            position = min((positions[later] for later in positions if later > number), default=-1)
-            yield PlanEdit(
-                MISSING,
-                lines[position],
-                step,
-                f"a step of the exported plan is missing here: {step.title}",
-                is_first=not number,
-            )
-        elif number in moved:
-            position = positions[number]
-            passed = [order[other] for other in positions if (other < number) != (positions[other] < position)]
-            # A move is harmless if the step is independent of every step that it passed. However, the plan's first
-            # step, a check, must not move past any change.
-            if not all(
-                step == passed_step or (explain_swappable(step, passed_step) and (passed_step.read_only or number))
-                for passed_step in passed
-            ):
-                message = f"step {number + 1} of the exported plan was moved here: {step.title}"
-                yield PlanEdit(MOVED, lines[position], step, message, is_first=not number)
-    for position, step in enumerate(steps):
-        repeats = step in (*steps[max(position - 1, 0) : position], *steps[position + 1 : position + 2])
-        if position not in positions.values() and not step.read_only and not repeats:
-            yield PlanEdit(NEW, lines[position], step, f"this step is not in the exported plan: {step.title}")
-
-
-def _rule_for_edit(edit: PlanEdit, context: LintContext) -> str:
-    step = edit.step
-    if context.book.verb not in MEMBERSHIP_VERBS:
-        return _FALLBACK_RULE
-    if isinstance(step, AwaitInOrder) and edit.is_first:
-        return "UNSEEN"
-    if isinstance(step, Label | Unlabel) and edit.kind == NEW:
-        return "LABEL-OTHER"
-    if isinstance(step, Scale) and edit.kind == NEW and step.replicas < len(context.view.labelled()):
-        return ScaleIn.changed
-    if isinstance(step, ClearFiles) and step.address == context.new_address:
-        return "NEWCOMER-LATE"
-    if isinstance(step, SetEnv) and step.workload == CENTRAL:
-        return "BRAKES"
-    if isinstance(step, SetEnv) and (step.kind == "DaemonSet" or edit.kind == MOVED):
-        return "CLIENTS-UNAWAITED"
-    ends_the_rollout = isinstance(step, RolloutStatus) and step.workload == CENTRAL
-    if ends_the_rollout or (isinstance(step, SetMinReadySeconds) and not step.seconds):
-        return "BRAKES-LEFT"
-    return step.changed
+    for edit in find_step_edits(order, steps):
+        if edit.has_effect:
+            message = edit.describe("the exported plan")
+            yield PlanEdit(edit.kind, lines[edit.index], edit.step, message, is_first=edit.original_index == 0)
 
 
 def _build_plan_rule(
     name: str, *, hazards: tuple[int, ...] = (), level: str = ERROR, verbs: tuple[str, ...] = MEMBERSHIP_VERBS
 ) -> Rule:
     def check(context: LintContext) -> LintProblems:
-        return ((edit.line, edit.seen) for edit in find_plan_edits(context) if _rule_for_edit(edit, context) == name)
+        for edit in find_plan_edits(context):
+            if select_rule(edit.kind, edit.step, context, is_first=edit.is_first) == name:
+                yield edit.line, edit.seen
 
     return build_rule(name, check, level=level, verbs=verbs, hazards=hazards)
 
@@ -159,5 +92,5 @@ PLAN_RULES: tuple[Rule, ...] = (
     _build_plan_rule("FILES-OTHER", hazards=(3, 4, 5, 6)),
     _build_plan_rule("CLIENTS-UNAWAITED", hazards=(28,)),
     _build_plan_rule("WRITERS-LATE", hazards=(28,)),
-    _build_plan_rule(_FALLBACK_RULE, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY)),
+    _build_plan_rule(FALLBACK_RULE, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY)),
 )

@@ -1,0 +1,125 @@
+"""Tests of the comparison between the steps of a procedure and those of its baseline."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from harness.addons.gate._step_changes import StepChanges, compare_steps
+from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
+from harness.addons.gate.subject import Subject, built_in_subjects, subjects_from_file
+from harness.addons.runbooks.lint import ERROR
+from harness.cluster import CENTRAL, Database
+from harness.procedures import steps
+from harness.procedures.steps import Step
+
+Edit = Callable[[list[Step]], list[Step]]
+(GUARDED,) = built_in_subjects("guarded:remove")
+VARIANT = GUARDED.select_clusters()[0]
+
+
+def build_subject(edit: Edit, procedure: str = "guarded") -> Subject:
+    """Return a saved removal plan whose steps were changed by ``edit``."""
+    (original,) = built_in_subjects(f"{procedure}:remove")
+    plan = original.plan(VARIANT)[0]
+    edited = replace(plan, steps=tuple(edit(list(plan.steps))))
+    return Subject("plan.json", "remove", file="plan.json", saved_plan=(edited, ()))
+
+
+def drop(kind: type[Step]) -> Edit:
+    return lambda plan_steps: [step for step in plan_steps if not isinstance(step, kind)]
+
+
+def back_up_last(plan_steps: list[Step]) -> list[Step]:
+    return sorted(plan_steps, key=lambda step: isinstance(step, steps.Backup))
+
+
+def scale_unchecked(plan_steps: list[Step]) -> list[Step]:
+    return [steps.Scale(CENTRAL, 2) if isinstance(step, steps.ScaleIn) else step for step in plan_steps]
+
+
+def list_errors(changes: StepChanges) -> list[str]:
+    return [finding.rule for finding in changes.findings if finding.level == ERROR]
+
+
+def test_copy_has_no_changes() -> None:
+    assert compare_steps(build_subject(list), GUARDED, VARIANT) == StepChanges()
+
+
+def test_dropped_backups_are_errors_at_following_step() -> None:
+    changes = compare_steps(build_subject(drop(steps.Backup)), GUARDED, VARIANT)
+    assert list_errors(changes) == ["BACKUP-LATE", "BACKUP-LATE"]
+    assert changes.lines == ("- baseline step 2: back up nb", "- baseline step 3: back up sb")
+    assert changes.changed_steps == (2,)
+
+
+@pytest.mark.parametrize(
+    ("edit", "rule"),
+    [
+        (drop(steps.PauseRollout), "BRAKES"),
+        (drop(steps.ConfirmEnd), "UNCONFIRMED"),
+        (back_up_last, "BACKUP-LATE"),
+        (scale_unchecked, "REMOVE-ORDER"),
+    ],
+)
+def test_regression_is_error_but_its_revert_has_no_findings(edit: Edit, rule: str) -> None:
+    edited = build_subject(edit)
+    regression = compare_steps(edited, GUARDED, VARIANT)
+    assert set(list_errors(regression)) == {rule}
+    assert max(regression.changed_steps) <= len(edited.plan(VARIANT)[0].steps)
+    revert = compare_steps(GUARDED, edited, VARIANT)
+    assert revert.lines
+    assert revert.findings == ()
+
+
+def test_added_check_is_listed_without_finding() -> None:
+    checked = build_subject(lambda plan_steps: [*plan_steps[:3], steps.CheckStatus(Database.NB), *plan_steps[3:]])
+    changes = compare_steps(checked, GUARDED, VARIANT)
+    assert [line[:9] for line in changes.lines] == ["+ step 4:"]
+    assert (changes.findings, changes.changed_steps) == ((), (4,))
+    assert [finding.rule for finding in compare_steps(GUARDED, checked, VARIANT).findings] == ["PLAN-CHANGED"]
+
+
+def test_added_change_is_error_even_if_guarded_step_is_restored() -> None:
+    unlabel = steps.Unlabel(DEFAULT_SPEC.node_names()[0], DEFAULT_SPEC.label[0])
+    candidate = build_subject(lambda plan_steps: [*plan_steps, unlabel])
+    assert list_errors(compare_steps(candidate, build_subject(drop(steps.ConfirmEnd)), VARIANT)) == ["LABEL-OTHER"]
+
+
+@pytest.mark.parametrize("members", [3, 4])
+@pytest.mark.parametrize("verb", ["remove", "add", "replace"])
+def test_guarded_improves_on_documented(verb: str, members: int) -> None:
+    (guarded,), (documented,) = (built_in_subjects(f"{name}:{verb}", (members,)) for name in ("guarded", "documented"))
+    variant = guarded.select_clusters()[0]
+    changes = compare_steps(guarded, documented, variant)
+    assert changes.lines
+    assert changes.findings == ()
+    assert "BACKUP-LATE" in list_errors(compare_steps(documented, guarded, variant))
+
+
+def test_fix_of_lint_error_has_no_findings() -> None:
+    def kick_only_nb(plan_steps: list[Step]) -> list[Step]:
+        return [step for step in plan_steps if getattr(step, "database", None) is not Database.SB]
+
+    changes = compare_steps(build_subject(list, "documented"), build_subject(kick_only_nb, "documented"), VARIANT)
+    assert (len(changes.lines), changes.findings) == (3, ())
+
+
+def test_runbook_finding_points_to_source_line() -> None:
+    backups = b"kubectl ko nb backup\nkubectl ko sb backup\n"
+    commands = (
+        b"kubectl ko nb status\nkubectl label node kube-ovn-control-plane3 kube-ovn/role-\n"
+        b"kubectl scale deployment -n kube-system ovn-central --replicas=2\n"
+    )
+    (baseline,) = subjects_from_file(b"#!/bin/bash\n" + backups + commands, "old.sh")
+    (candidate,) = subjects_from_file(b"#!/bin/bash\n\n\n\n" + commands, "new.sh")
+    changes = compare_steps(candidate, baseline, candidate.select_clusters()[0])
+    assert {(finding.rule, finding.file, finding.line) for finding in changes.findings} == {
+        ("BACKUP-LATE", "new.sh", 5)
+    }
+
+
+def test_program_has_no_steps_to_compare() -> None:
+    assert compare_steps(GUARDED, Subject.program("a.py", b"", DEFAULT_SPEC, ()), VARIANT) == StepChanges()
