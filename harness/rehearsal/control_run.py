@@ -13,6 +13,9 @@ one of these conditions:
 * The only problem is that another operator paused the rollout, and no later step pauses or resumes it.
 * The only problem is that automation kicked a member while the procedure's kick was in progress.
 
+Under each condition, a run that ends without quorum is attributed to the fault only if its control run also ends
+without quorum. The control run for the fault of an operator or automation injects that fault after the last step.
+
 The idle cluster has as many members as the tested cluster had either before or after the procedure. The smaller size is
 used, unless more members than that were running at injection time. The idle cluster is never smaller than both sizes.
 A procedure that stops too many members therefore cannot blame the fault for the resulting failure.
@@ -36,6 +39,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
 from harness.procedures.steps.leadership import request_transfer
 from harness.rehearsal import single_run
+from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.context import OUT, FaultContext
@@ -94,27 +98,15 @@ class Controls:
         planned, context = case.hits[0], summary.moments[0]
         fault = fault_catalogue.get_fault(planned.trouble)
         if fault.hands is not None:
-            if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
-                return f"{planned.trouble} kicked a member during another kick, which the procedure cannot prevent"
-            if reason := explain_foreign_pause(summary):
-                return reason
-            steps = _plan_steps(replace(case, hits=()))
-            # Another operator's pause is outside the procedure's control from its last resume step onwards.
-            if fault.hands is fault_catalogue.OperatorFault.HOLDS:
-                step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
-            else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
-                step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
-            is_late = (
-                context.is_after_last_step or planned.step > max(step_numbers, default=len(steps))
-            ) and fault.hands in INDEPENDENT_INTERFERENCE
-            return (
-                f"{planned.trouble} hit after the membership change and would do the same at any later time"
-                if is_late
-                else ""
-            )
+            reason = _explain_operator_fault(summary)
+            return "" if reason and self.has_unexplained_quorum_loss(summary) else reason
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
-        if loses_data_in_recovery and comparable_size(case, context) == 1:
+        if (
+            loses_data_in_recovery
+            and comparable_size(case, context) == 1
+            and not self.has_unexplained_quorum_loss(summary)
+        ):
             return f"{planned.trouble} hit the disk with the only copy, so only the plan's initial backup remains"
         if context.role == OUT:
             if (
@@ -129,8 +121,7 @@ class Controls:
         # files do not belong to the current cluster. The fault is then equivalent to wiping the disk.
         is_useless = planned.node in (case.new_node, "newcomer") or loses_data_in_recovery
         equivalent = "wipe" if planned.trouble == "stale-disk" and is_useless else planned.trouble
-        idle_spec = replace(case.spec, members=size, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
-        if self._fails_without_procedure(summary, context, idle_spec, equivalent):
+        if self._fails_without_procedure(summary, context, _idle_spec(case, context), equivalent):
             description = (
                 planned.trouble
                 if equivalent == planned.trouble
@@ -140,12 +131,28 @@ class Controls:
         # A cluster that was unhealthy from the start tolerates fewer failures, so also try the fault on that cluster.
         # Do not do this for a recovery. Its initial cluster has no quorum and always fails, which would exempt every
         # failure.
-        starts_degraded = bool(case.spec.begin) and case.wanted.verb != PlanVerb.RECOVER
+        starts_degraded = bool(faulty_nodes(case.spec)) and case.wanted.verb != PlanVerb.RECOVER
         if starts_degraded and self._fails_without_procedure(summary, context, case.spec, planned.trouble):
             return f"{planned.trouble} causes the same failure in the initial cluster without a procedure"
         if loses_data_in_recovery and self._fails_after_last_step(summary):
             return f"{planned.trouble} causes the same failure after the recovery by restoring the old cluster's files"
         return ""
+
+    def has_unexplained_quorum_loss(self, summary: RunSummary) -> bool:
+        """Return whether the run ended without quorum although its control runs do not. Such a run is never exempt."""
+        if not summary.ends_without_quorum:
+            return False
+        if len(summary.case.hits) != 1 or len(summary.moments) != 1:
+            return True
+        fault, context = summary.case.hits[0].trouble, summary.moments[0]
+        if fault_catalogue.get_fault(fault).hands is not None:
+            return not self._run_with_late_fault(summary.case).ends_without_quorum
+        if context.role == OUT:
+            return True
+        return not any(
+            control.ends_without_quorum and has_same_role(summary, context, control_context)
+            for control_context, control in self._failed_control_runs(_idle_spec(summary.case, context), fault)
+        )
 
     def _fails_without_procedure(
         self, summary: RunSummary, context: FaultContext, spec: ClusterSpec, fault: str
@@ -159,12 +166,17 @@ class Controls:
 
     def _fails_after_last_step(self, summary: RunSummary) -> bool:
         """Return whether the run fails in the same way if the fault is injected after the last step."""
-        fault_free = replace(summary.case, hits=())
-        planned = replace(summary.case.hits[0], step=len(_plan_steps(fault_free)), position=Position.AFTER)
-        control = self._late_fault_runs.get(case := replace(fault_free, hits=(planned,)))
-        if control is None:
-            control = self._late_fault_runs[case] = self._run(case)
+        control = self._run_with_late_fault(summary.case)
         return control.has_failed and is_same_failure(summary, control)
+
+    def _run_with_late_fault(self, case: Case) -> RunSummary:
+        """Return the result of ``case`` with its only fault moved to after the last step."""
+        fault_free = replace(case, hits=())
+        planned = replace(case.hits[0], step=len(_plan_steps(fault_free)), position=Position.AFTER)
+        late_case = replace(fault_free, hits=(planned,))
+        if late_case not in self._late_fault_runs:
+            self._late_fault_runs[late_case] = self._run(late_case)
+        return self._late_fault_runs[late_case]
 
     def _failed_control_runs(self, spec: ClusterSpec, fault: str) -> Iterator[ControlRun]:
         combinations = product(
@@ -184,6 +196,28 @@ class Controls:
             if summary.has_failed and summary.moments:
                 failed.append((summary.moments[0], summary))
                 yield failed[-1]
+
+
+def _explain_operator_fault(summary: RunSummary) -> str:
+    """Return why the procedure cannot prevent the failure that an operator or automation caused, or "" if it can."""
+    case, planned, context = summary.case, summary.case.hits[0], summary.moments[0]
+    fault = fault_catalogue.get_fault(planned.trouble)
+    if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
+        return f"{planned.trouble} kicked a member during another kick, which the procedure cannot prevent"
+    if reason := explain_foreign_pause(summary):
+        return reason
+    steps = _plan_steps(replace(case, hits=()))
+    # Another operator's pause is outside the procedure's control from its last resume step onwards.
+    if fault.hands is fault_catalogue.OperatorFault.HOLDS:
+        step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
+    else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
+        step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
+    is_late = (
+        context.is_after_last_step or planned.step > max(step_numbers, default=len(steps))
+    ) and fault.hands in INDEPENDENT_INTERFERENCE
+    return (
+        f"{planned.trouble} hit after the membership change and would do the same at any later time" if is_late else ""
+    )
 
 
 def explain_foreign_pause(summary: RunSummary) -> str:
@@ -207,6 +241,12 @@ def explain_foreign_pause(summary: RunSummary) -> str:
     if any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:]):
         return ""
     return f"{planned.trouble} paused the rollout at a time when the procedure did not control it"
+
+
+def _idle_spec(case: Case, context: FaultContext) -> ClusterSpec:
+    """Return the healthy cluster on which the control runs for ``case`` inject the fault."""
+    members = comparable_size(case, context)
+    return replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
 
 
 def _plan_steps(case: Case) -> tuple[Step, ...]:
@@ -277,8 +317,11 @@ def has_same_role(summary: RunSummary, context: FaultContext, other: FaultContex
 def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     """Return whether the control run (the same fault on an idle cluster) fails like ``summary``, or worse.
 
-    It must violate every property that the run violated, and one of its reasons must match the run's first reason.
+    It must violate every property that the run violated, and one of its reasons must match the run's first reason. If
+    the run ended without quorum, the control run must also end without quorum.
     """
+    if summary.ends_without_quorum and not control.ends_without_quorum:
+        return False
     if summary.verdict is Verdict.UNSAFE and control.verdict is not Verdict.UNSAFE:
         return False
     control_reasons = {normalize_reason(reason) for reason in control.reasons}

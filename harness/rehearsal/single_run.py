@@ -14,8 +14,9 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
+from harness.cluster.forecast import Standing
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo
@@ -24,7 +25,7 @@ from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.file_guard import add_file_damage
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.faults.catalogue import OperatorFault
@@ -117,6 +118,8 @@ class RunSummary:
     unused: tuple[str, ...] = ()
     recovers: bool = False
     """Whether the tested program recovers databases that have no leader, so writes cannot succeed until it has."""
+    ends_without_quorum: bool = False
+    """Whether nb or sb had no quorum at the end, or regained it only because the lab undid a permanent fault."""
 
     @property
     def has_failed(self) -> bool:
@@ -187,6 +190,8 @@ class RehearsalRun:
         self._request = case.wanted
         self._outcomes: list[str] = []
         self._history: History | None = None
+        self._has_healed = False
+        self._has_lost_quorum_permanently = False
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
 
@@ -331,6 +336,10 @@ class RehearsalRun:
 
     def _heal(self) -> None:
         """End all faults. If the case allows it, a random subset of the nodes stays broken."""
+        # Healing also powers on a node that is lost permanently. A real cluster would stay as it is now.
+        if not self._has_healed and any(map(_is_permanent, self._case.hits)):
+            self._has_lost_quorum_permanently = not _has_running_majority(self._lab.view())
+        self._has_healed = True
         self._injector.heal(self._tape.choose)
         self._oracle.unhealed_nodes = self._injector.unhealed_nodes
 
@@ -391,6 +400,7 @@ class RehearsalRun:
             broken=tuple(self._injector.monitor.violations),
             moments=self._injector.fault_contexts,
             unused=self._tape.unused,
+            ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
         )
 
@@ -401,6 +411,18 @@ class RehearsalRun:
                 [*self._timeline.events, *(lab_events() if lab_events is not None else ())], key=lambda event: event[0]
             )
         )
+
+
+def _is_permanent(planned: PlannedFault) -> bool:
+    fault = fault_catalogue.get_fault(planned.trouble)
+    return partial_heal.is_lasting(fault.kinds) and not fault.duration
+
+
+def _has_running_majority(view: ClusterView) -> bool:
+    return all(
+        Standing(health.member_hosts(view, database), health.running_hosts(view, database)).margin >= 0
+        for database in DATABASES
+    )
 
 
 def affected_nodes(case: Case) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from harness.invariants import CATALOGUE, EndState, Grade, Monitor, RunContext, 
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
+from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
@@ -64,10 +65,14 @@ class Oracle:
     Call :meth:`record_outcome` after each attempt, then call :meth:`verdict`. ``unhealed_nodes`` lists the nodes that
     were deliberately left broken, which are not checked. If they explain all remaining problems, the verdict is
     ``REFUSED`` instead of a failure.
+
+    The checker does not keep the case, because a forked run gets its faults after it has started. :meth:`verdict`
+    receives them instead, and sets ``ends_without_quorum``.
     """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
-        self._case = case
+        self._request = case.wanted
+        self._new_node = case.new_node
         self._lab = lab
         self._before = view = lab.view()
         self._departing, self._joining = departing_and_joining_nodes(case.wanted)
@@ -77,7 +82,7 @@ class Oracle:
             comes="".join(_addresses(view, self._joining)),
             gated=is_guarded(case.wanted.procedure),
             waived=case.wanted.accept_stall,
-            forgiven=frozenset(_addresses(view, (*case.spec.down, *(node for _, node in case.spec.begin)))),
+            forgiven=frozenset(_addresses(view, (*case.spec.down, *faulty_nodes(case.spec)))),
         )
         self.context.record_initial_state(view)
         self.context.set_aside = getattr(lab, "rows_aside", None)
@@ -88,6 +93,7 @@ class Oracle:
         self._last = self.reason = ""
         self._changed = False
         self.unhealed_nodes: tuple[str, ...] = ()
+        self.ends_without_quorum = False
 
     def record_outcome(self, how: str, reason: str, acts: int) -> None:
         """Record how one attempt to run the plan ended.
@@ -113,14 +119,15 @@ class Oracle:
         self.context.hits = list(hits)
         end = replace(self._read_end_state(history), tool=check_files(self._lab))
         self.observer.look(end.view)
+        has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
+        tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
+        self.ends_without_quorum = tolerance < 0
         invalid = self.monitor.at_end(end, (Grade.RUN,)) + self.monitor.violations_with_grade(Grade.RUN)
         if any(violation.invariant == "M2" for violation in invalid):
             return Verdict.VOID, INEFFECTIVE_RUN_REASONS
         unsafe = self.monitor.violations_with_grade(Grade.SAFETY) + self.monitor.at_end(end, (Grade.SAFETY,))
         if unsafe:
             return Verdict.UNSAFE, _format_violations(unsafe)
-        has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
-        tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
         # left broken, the other nodes must still become healthy, unless a disk lost data.
         must_finish = (
@@ -130,9 +137,9 @@ class Oracle:
         )
         # Second, a partially applied change must be completed if a new plan for it passes the preflight checks.
         with suppress(BadInput):
-            must_finish |= self._changed and self._case.wanted.given is None and not plan().refusals
+            must_finish |= self._changed and self._request.given is None and not plan().refusals
         # Third, a user's Python procedure must not give up after a change if no fault was injected.
-        must_finish |= self._changed and not self._case.hits and is_python_procedure(self._case.wanted.procedure)
+        must_finish |= self._changed and not hits and is_python_procedure(self._request.procedure)
         # In any other situation, a refused command passes as long as both databases have quorum. The cluster still
         # works, and the error message tells the operator what to fix.
         if self._last == "refused" and tolerance >= 0 and not must_finish:
@@ -145,7 +152,7 @@ class Oracle:
         )
         if not problems:
             problems = _format_violations(invalid + self._check_idempotence(plan))
-        if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._case.new_node, problems):
+        if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._new_node, problems):
             return Verdict.REFUSED, explained
         return (Verdict.STUCK, tuple(problems)) if problems else (Verdict.DONE, ())
 
@@ -170,7 +177,7 @@ class Oracle:
         Runbooks and restores are exempt because they are not idempotent. A runbook always kicks and deletes files, and
         a restore always applies the backup.
         """
-        if self._case.wanted.procedure == ProcedureName.RUNBOOK or self._case.wanted.verb == PlanVerb.RESTORE:
+        if self._request.procedure == ProcedureName.RUNBOOK or self._request.verb == PlanVerb.RESTORE:
             return []
         try:
             steps = plan().steps
@@ -187,7 +194,7 @@ class Oracle:
         A plan with fixed steps cannot adapt to the cluster. It makes no lasting change if it refuses to start, and
         steps that later steps undo are ignored.
         """
-        has_started, is_fixed_plan = False, self._case.wanted.given is not None
+        has_started, is_fixed_plan = False, self._request.given is not None
         for number, step in enumerate(steps, 1):
             if step.idle(view, self._lab.files):
                 continue
@@ -203,7 +210,7 @@ class Oracle:
         deleted = [name for name in self._departing if view.node(name) is None]
         removed = {*_addresses(view, self._departing), *_addresses(self._before, deleted), *self.context.taken_out}
         # If a recovery is rerun while a node is powered off, it drops that node, so do not expect it as a member.
-        if self._case.wanted.verb == PlanVerb.RECOVER:
+        if self._request.verb == PlanVerb.RECOVER:
             powered_off = {
                 name for _, fault, _ in self._lab.fired() if fault.kind is FaultKind.NODE_DOWN for name in fault.nodes
             }

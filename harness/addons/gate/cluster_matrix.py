@@ -14,6 +14,7 @@ from harness.cluster import DATABASES, ClusterView, Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
+from harness.rehearsal._old_files import OLD_FILES
 from harness.util.phrases import count_noun
 
 VERSION_PROFILES: tuple[Versions, ...] = (
@@ -63,6 +64,7 @@ class ClusterVariant:
         has_moved_leader: Whether a member other than the first in NODE_IPS is the leader of both databases.
         known_failure: The name of the known failure that this cluster reproduces, if any.
         base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
+        node_with_old_files: A spare node that is a former member and still has its database files, or "".
     """
 
     members: int
@@ -71,12 +73,14 @@ class ClusterVariant:
     versions: Versions
     known_failure: str = ""
     base: ClusterSpec = field(default=DEFAULT_SPEC, repr=False)
+    node_with_old_files: str = ""
 
     @property
     def spec(self) -> ClusterSpec:
-        if self.base.nodes:
-            return replace(self.base, versions=self.versions)
-        return replace(self.base, members=self.members, spares=SPARE_NODE_COUNT, versions=self.versions)
+        spec = replace(self.base, versions=self.versions)
+        if self.node_with_old_files:
+            spec = replace(spec, begin=((OLD_FILES, self.node_with_old_files), *spec.begin))
+        return spec if spec.nodes else replace(spec, members=self.members, spares=SPARE_NODE_COUNT)
 
     @property
     def description(self) -> str:
@@ -86,6 +90,7 @@ class ClusterVariant:
             "leader is not first in NODE_IPS"
             if self.has_moved_leader and self.target_role not in (LEADER, FIRST)
             else "",
+            self.node_with_old_files and "the new node has old database files",
             self.known_failure and f"scenario {self.known_failure}",
         ]
         return f"a {self.members}-member cluster ({'; '.join(filter(None, [*details, self._version_summary]))})"
@@ -99,7 +104,8 @@ class ClusterVariant:
         """Return the key that identifies this cluster in JSON reports. Its wording must not change."""
         led = ", another leads" if self.has_moved_leader and self.target_role == NEW else ""
         like = f", as in {self.known_failure}" if self.known_failure else ""
-        return f"{count_noun(self.members, 'member')}, {self.target_role}{led}{like}; {self._version_summary}"
+        files = ", old files" if self.node_with_old_files else ""
+        return f"{count_noun(self.members, 'member')}, {self.target_role}{led}{files}{like}; {self._version_summary}"
 
 
 def cluster_variants(
@@ -123,6 +129,22 @@ def cluster_variants(
         for at, size in enumerate(chosen):
             variants.append(ClusterVariant(size, *roles[(row + at) % len(roles)], versions, base=base))
     return variants
+
+
+def old_files_variants(verb: str, variants: Sequence[ClusterVariant], new_node: str = "") -> list[ClusterVariant]:
+    """Return a copy of the first suitable cluster in ``variants``, in which the new node has old database files.
+
+    ``new_node`` defaults to the first spare node. The list is empty if the operation ``verb`` does not add a node, or
+    if no cluster is healthy and has a spare node.
+    """
+    if verb not in (PlanVerb.ADD, PlanVerb.REPLACE):
+        return []
+    for variant in variants:
+        spec = variant.spec
+        spares = spec.node_names()[spec.members :]
+        if spares and spec.members > 1 and not spec.down and not spec.begin:
+            return [replace(variant, node_with_old_files=new_node if new_node in spares else spares[0])]
+    return []
 
 
 def find_target_node(variant: ClusterVariant, view: ClusterView) -> str:

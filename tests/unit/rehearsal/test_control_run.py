@@ -288,3 +288,25 @@ def test_kick_by_other_operator_after_last_step_does_not_fail_addition() -> None
     case = Case(PlanRequest("guarded", "add", "kube-ovn-control-plane4"), ClusterSpec(members=3, spares=1))
     hit = PlannedFault.parse(f"{single_faults.find_injection_points(case)[-1].step}:after:other-operator")
     assert single_run.run(replace(case, hits=(hit,))).verdict is Verdict.DONE
+
+
+def _without_quorum(case: Case) -> RunSummary:
+    return replace(FakeControlRunner(MEMBER)(case), ends_without_quorum=True)
+
+
+@pytest.mark.parametrize("hit", [f"9:during:wipe@{SECOND}", "30:after:helm"])
+def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(hit: str) -> None:
+    run = summary(hit, FaultContext(3, MEMBER, is_after_last_step=True))
+    assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
+    run = replace(run, ends_without_quorum=True)
+    assert Controls(FakeControlRunner(MEMBER)).has_unexplained_quorum_loss(run)
+    assert not Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
+    assert not Controls(_without_quorum).has_unexplained_quorum_loss(run)
+    assert Controls(_without_quorum).attribution_reason(run)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("members", "ends_without_quorum"), [(2, True), (3, False)])
+def test_summary_reports_whether_run_ended_without_quorum(members: int, ends_without_quorum: bool) -> None:
+    run = single_run.run(idle_cluster_case(ClusterSpec(members=members), "node-loss", SECOND))
+    assert run.ends_without_quorum is ends_without_quorum
