@@ -168,6 +168,8 @@ class Network:
         """A test hook called with (source address, target address, message). Returning True drops the message."""
         self.tap: Callable[[str, str, Message, bool], None] | None = None
         """An observer called with (source address, target address, message, whether the direction is blocked)."""
+        self.on_server_change: Callable[[str], None] | None = None
+        """An observer called with a server's address when it starts, stops, or changes its role or configuration."""
         self.link_faults = LinkFaults(clock, self._deliver_or_hold)
 
     # -- reachability -------------------------------------------------------------------------------------------

@@ -118,6 +118,7 @@ class Process:
         self._jitter = f"election jitter: {self.name}"
         self._deferred_sync_ticket = 0
         self._paused_us = 0
+        self._reported: tuple[object, ...] = ()
         self._stagger = zlib.crc32(self.name.encode()) % ELECTION_RANGE_MS
 
     def _record_event(self, event: Record | Rewrite | ProcessStarted | ProcessStopped) -> None:
@@ -126,6 +127,16 @@ class Process:
 
     def _record_stop(self, lost: Sequence[Record]) -> None:
         self._record_event(ProcessStopped(tuple(lost), self._state.synced_term, self._state.synced_vote))
+
+    def _report_change(self) -> None:
+        """Call :attr:`Network.on_server_change` if this server's part in the quorum may have changed."""
+        observer = self._network.on_server_change
+        if observer is not None:
+            s = self._state
+            current = (self._running, self.paused, s.servers, s.role is LEADER, s.leaving, s.left, s.died)
+            if current != self._reported:
+                self._reported = current
+                observer(self.address)
 
     @property
     def idle_state(self) -> State | None:
@@ -314,6 +325,7 @@ class Process:
         for session in self._sessions.values():
             session.stop()
         self._sessions.clear()
+        self._report_change()
 
     def pause(self) -> None:
         """Simulate SIGSTOP."""
@@ -322,6 +334,7 @@ class Process:
             self._paused_us = self._clock.now
             self._network.changes += 1
             self._network.on_process_paused()
+            self._report_change()
 
     def unpause(self) -> None:
         """Simulate SIGCONT: process the messages that arrived and the timers that expired during the pause."""
@@ -330,6 +343,7 @@ class Process:
         self.paused = False
         self._network.changes += 1
         if self.alive:
+            self._report_change()
             backlog = Backlog(self._network, self, self._paused_us)
             ticket, self._deferred_sync_ticket = self._deferred_sync_ticket, 0
             if ticket:  # A sync completed while the process was stopped.
@@ -409,6 +423,7 @@ class Process:
             if self._state.out:
                 self._network.changes += 1
                 self._apply_effects(self._server.finish())
+        self._report_change()
 
     def _schedule_wake(self, effect: ScheduleWakeup) -> None:
         """Schedule the requested wake-up, unless the server has since requested an earlier one."""
@@ -464,6 +479,7 @@ class Process:
             self._close_connection(number)
         self._network.unlisten(self)
         self._transactions.fail_all()
+        self._report_change()
 
     def _close_connection(self, number: int) -> None:
         session = self._sessions.pop(number, None)

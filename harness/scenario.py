@@ -5,7 +5,7 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
@@ -49,9 +49,6 @@ RESUME_DELAY = 120.0
 
 It gives Kubernetes and Raft time to react to the fault.
 """
-
-CLOCK_RESOLUTION = 1e-6
-"""The shortest sleep, in seconds on the executor's clock, that advances the simulator's clock."""
 
 REPLICATION_DELAY = 5.0
 """The time, in seconds on the executor's clock, for the last acknowledged write to reach every follower.
@@ -112,10 +109,11 @@ class ScenarioExecutor(MonitoredExecutor):
     """
 
     def __init__(self, executor: LabExecutor, plan: Plan, own: Sequence[type[Invariant]] = ()) -> None:
-        super().__init__(executor, self._record_margins, plan, own=own)
+        super().__init__(executor, lambda _margins: self._record_quorum_losses(), plan, own=own)
         self.worst = 99
         self.quorum_losses: list[QuorumLoss] = []
-        self._margins: Mapping[str, int] = {}
+        self._margins: dict[Database, int] = {}
+        self._recorded_samples = 0
         self._step = 0, "before the first step"
         self.record_initial_state(before := executor.view())
         # A production run exempts every quorum loss, because an unknown fault may have caused it. Turn that exemption
@@ -125,25 +123,18 @@ class ScenarioExecutor(MonitoredExecutor):
 
     def note_progress(self, progress: Progress) -> None:
         """Remember the current step, so that a quorum loss can name it."""
+        self.observer.catch_up()
+        self._record_quorum_losses()
         self._step = progress.number, progress.step.title
 
-    def _record_margins(self, margins: Mapping[str, int]) -> None:
-        view = self.observer.last
-        assert view is not None, "margins are reported after each poll"
-        for name, margin in margins.items():
-            if margin < 0 <= self._margins.get(name, 0):
-                database = Database(name)
-                voters = health.member_hosts(view, database)
-                running = health.running_hosts(view, database).intersection(voters)
-                self.quorum_losses.append(QuorumLoss(database, view.at, *self._step, len(running), len(voters)))
-        self._margins = margins
-        self.worst = min([self.worst, *margins.values()])
-
-    def sleep(self, seconds: float) -> None:
-        until = self.now() + seconds
-        while (remaining := until - self.now()) >= CLOCK_RESOLUTION:
-            super().sleep(min(remaining, self.timing.poll))
-            self.view()
+    def _record_quorum_losses(self) -> None:
+        for sample in self._margin.samples[self._recorded_samples :]:
+            self._recorded_samples += 1
+            if sample.margin < 0 <= self._margins.get(sample.database, 0):
+                counts = len(sample.running), len(sample.members)
+                self.quorum_losses.append(QuorumLoss(sample.database, sample.at, *self._step, *counts))
+            self._margins[sample.database] = sample.margin
+            self.worst = min(self.worst, sample.margin)
 
 
 def swap(
@@ -340,7 +331,7 @@ def assert_end(outcome: Outcome) -> None:
 
 
 def assert_quorum_never_lost(outcome: Outcome) -> None:
-    """Assert that a majority of the voters of nb and sb was running at every poll. No procedure or fault is exempt."""
+    """Assert that a majority of the voters of nb and sb was always running. No procedure or fault is exempt."""
     assert outcome.worst_margin >= 0, "\n".join(map(str, outcome.quorum_losses))
 
 

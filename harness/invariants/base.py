@@ -14,6 +14,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
+from harness.cluster._quorum import QuorumSample
 from harness.cluster.client_history import History
 from harness.util.tagged_text import keep_tags
 
@@ -203,6 +204,12 @@ class Invariant:
         """Check Raft properties against the server statuses in a polled view.
 
         This is called on backends that cannot report Raft events in chronological order.
+        """
+
+    def on_quorum(self, sample: QuorumSample) -> None:
+        """Handle a change of a database's members, or of which of them are running.
+
+        The ``sim`` and ``ovsdb`` backends report every change, even between two polls. Other backends report none.
         """
 
     def on_act(self, act: OperatorAction) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from harness.cluster import ClusterView
+from harness.cluster._quorum import QuorumSample
 from harness.cluster.raft_events import RaftEvent
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation
@@ -30,6 +31,7 @@ class Monitor:
         self.context.chronicle.hooks = {kind: self._find_hooks(f"on_{kind}") for kind in RAFT_EVENT_KINDS}
         self._view_hooks = self._find_hooks("on_look")
         self._status_hooks = self._find_hooks("on_status")
+        self._quorum_hooks = self._find_hooks("on_quorum")
         self._action_hooks = self._find_hooks("on_act")
         self._response_hooks = self._find_hooks("on_answer")
         self._ending_hooks = self._find_hooks("on_ending")
@@ -56,6 +58,13 @@ class Monitor:
         for event in events:
             context.at = event[0]
             apply_event(event)
+
+    def record_quorum(self, samples: Iterable[QuorumSample]) -> None:
+        """Process the changes of quorum that the backend has reported, in order."""
+        for sample in samples:
+            self.context.at = sample.at
+            for hook in self._quorum_hooks:
+                hook(sample)
 
     def observe(self, view: ClusterView, *, tells_raft: bool = True) -> None:
         """Pass a view of the cluster to the properties.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
+from harness.cluster._quorum import QuorumSample, sample_from_view
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
@@ -151,22 +152,47 @@ class WorstMargin(Invariant):
         self.margins: dict[Database, int] = {}
         self.lowest: dict[Database, int] = {}
         self.excused: set[Database] = set()
+        self.samples: list[QuorumSample] = []
+        """Each change of a database's members, or of which of them are running, in order."""
+        self.seconds_at_zero_tolerance = 0.0
+        self.seconds_without_quorum = 0.0
+        self._latest: dict[Database, QuorumSample] = {}
+        self._measured_until = 0.0
 
     def on_look(self, view: ClusterView) -> None:
+        self._measure_until(view.at)
+        if self.context.has_quorum_events:
+            return
         for database in DATABASES:
-            members = health.member_hosts(view, database)
-            if not members:
-                continue
-            up = health.running_hosts(view, database)
-            margin = Standing(members, up).margin
-            before = self.margins.get(database, 0)
-            if margin < 0 <= before:
-                self._record_quorum_loss(view.at, database, members, up)
-            elif before < 0 <= margin and database in self.excused:
-                self.excused.remove(database)
-                self.context.exempt_quorum_loss(view.at)
-            self.margins[database] = margin
-            self.lowest[database] = min(margin, self.lowest.get(database, margin))
+            sample, latest = sample_from_view(view, database), self._latest.get(database)
+            if sample is not None and (latest is None or sample != latest._replace(at=view.at)):
+                self.on_quorum(sample)
+
+    def on_quorum(self, sample: QuorumSample) -> None:
+        self._measure_until(sample.at)
+        database, margin = sample.database, sample.margin
+        before = self.margins.get(database, 0)
+        if margin < 0 <= before:
+            self._record_quorum_loss(sample.at, database, sample.members, sample.running)
+        elif before < 0 <= margin and database in self.excused:
+            self.excused.remove(database)
+            self.context.exempt_quorum_loss(sample.at)
+        self.samples.append(sample)
+        self._latest[database] = sample
+        self.margins[database] = margin
+        self.lowest[database] = min(margin, self.lowest.get(database, margin))
+
+    def _measure_until(self, at: float) -> None:
+        """Add the time since the last measurement to the total for the weaker database's current margin."""
+        if self.margins:
+            if at <= self._measured_until:
+                return
+            worst = min(self.margins.values())
+            if worst < 0:
+                self.seconds_without_quorum += at - self._measured_until
+            elif worst == 0:
+                self.seconds_at_zero_tolerance += at - self._measured_until
+        self._measured_until = at
 
     def _record_quorum_loss(self, at: float, database: Database, members: tuple[str, ...], up: frozenset[str]) -> None:
         """Record a quorum loss, and report a violation if the procedure caused it."""

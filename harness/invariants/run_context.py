@@ -95,6 +95,8 @@ class RunContext:
     """A callback that receives the time and the message of each entry for the event log."""
     chronicle: RaftHistory = field(default_factory=RaftHistory)
     """The state of the Raft clusters, reconstructed from the records that their servers have written."""
+    has_quorum_events: bool = False
+    """Whether the backend reports each change of quorum. If it does not, quorum is derived from the polled views."""
 
     @property
     def has_recent_fault(self) -> bool:

@@ -19,13 +19,22 @@ class Timeline:
         self._observer = observer
         self._recorder = recorder
         self._margin = observer.monitor.get_property(WorstMargin)
-        self._at: float | None = None
         self._view: ClusterView | None = None
         self._leaders: dict[Database, str | None] = {}
-        self.seconds_at_zero_tolerance = 0.0
-        self.seconds_without_quorum = 0.0
         self.events: list[tuple[float, str]] = []
         observer.monitor.context.hear = lambda at, message: self.log_event(at, message, MarkKind.BAD)
+        if recorder is not None:
+            observer.send_quorum_to(recorder)
+
+    @property
+    def seconds_at_zero_tolerance(self) -> float:
+        """Return the time during which the weaker database had quorum, but could not tolerate a failure."""
+        return self._margin.seconds_at_zero_tolerance
+
+    @property
+    def seconds_without_quorum(self) -> float:
+        """Return the time during which at least one database had no quorum."""
+        return self._margin.seconds_without_quorum
 
     @property
     def lowest_tolerance(self) -> int:
@@ -50,19 +59,13 @@ class Timeline:
             self.log_event(progress.at, tag(text, StepEvent(progress.number, failed=True)))
 
     def observe(self, view: ClusterView) -> None:
-        """Record a polled view: update the time spent without quorum or fault tolerance, and log leader changes."""
+        """Record a polled view, and log leader changes."""
         if view is self._view:
             return
         self._view = view
-        margins = self._margin.margins
-        if self._at is not None and margins:
-            worst, elapsed = min(margins.values()), view.at - self._at
-            self.seconds_at_zero_tolerance += elapsed if worst == 0 else 0.0
-            self.seconds_without_quorum += elapsed if worst < 0 else 0.0
-        self._at = view.at
+        self._observer.look(view)
         if self._recorder is not None:
             self._recorder.observe(view)
-        self._observer.look(view)
         for database in DATABASES:
             pair = view.leader(database)
             leader = pair[0] if pair is not None else None

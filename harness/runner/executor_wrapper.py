@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster import Database
+from harness.cluster._quorum import QuorumReader, watch_quorum
 from harness.cluster.faults import FaultKind
 from harness.executor import (
     Capability,
@@ -149,6 +150,9 @@ class ExecutorWrapper:
     @property
     def faults(self) -> frozenset[FaultKind]:
         return self.inner.faults
+
+    def watch_quorum(self) -> QuorumReader | None:
+        return watch_quorum(self.inner)
 
     inject = _delegated(LabExecutor.inject)
     arm = _delegated(LabExecutor.arm)

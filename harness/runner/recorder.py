@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import asdict, replace
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster._quorum import QuorumSample, sample_from_view
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.forecast import Standing
 from harness.cluster.recording import (
     Margin,
     MarkKind,
@@ -46,6 +46,8 @@ class RunRecorder:
         self._hosts: dict[str, str] = {}
         self._server_states: dict[tuple[Database, str], list[ServerState]] = {}
         self._margins: dict[Database, list[Margin]] = {database: [] for database in DATABASES}
+        self.has_quorum_events = False
+        """Whether fault tolerance is reported through :meth:`record_quorum`, instead of being derived from views."""
         self._attempts: list[RecordedAttempt] = []
         self._steps: list[RecordedStep] = []
         self._total = 0
@@ -72,11 +74,21 @@ class RunRecorder:
                     lane.append(now)
                     server = {"database": database.value, "node": node, "host": self._hosts.get(node, "")}
                     self._note("server", **server, **asdict(now))
-            members, line = health.member_hosts(view, database), self._margins[database]
-            servers = Standing(members, health.running_hosts(view, database)).margin if members else None
-            if not line or line[-1].tolerated_failures != servers:
-                line.append(Margin(view.at, servers))
-                self._note("margin", database=database.value, at=view.at, servers=servers)
+            if not self.has_quorum_events:
+                sample = sample_from_view(view, database)
+                self._record_margin(view.at, database, sample.margin if sample is not None else None)
+            elif not self._margins[database]:  # No server has run so far.
+                self._record_margin(view.at, database, None)
+
+    def record_quorum(self, sample: QuorumSample) -> None:
+        """Record a change of quorum that the backend has reported."""
+        self._record_margin(sample.at, sample.database, sample.margin)
+
+    def _record_margin(self, at: float, database: Database, servers: int | None) -> None:
+        line = self._margins[database]
+        if not line or line[-1].tolerated_failures != servers:
+            line.append(Margin(at, servers))
+            self._note("margin", database=database.value, at=at, servers=servers)
 
     def record_progress(self, progress: Progress) -> None:
         """Record that a step started, finished, failed or was skipped."""

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster._quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
@@ -74,6 +76,9 @@ def last_copies(executor: LabExecutor, view: ClusterView) -> dict[Database, froz
 
 T = TypeVar("T")
 
+_CLOCK_RESOLUTION = 1e-6
+"""The shortest sleep, in seconds on the executor's clock, that advances the simulator's clock."""
+
 
 class OperatorDied(BaseException):
     """Simulates the sudden death of the operator's process.
@@ -108,6 +113,9 @@ class Observer:
         before = lab.fired() if self._reports_faults else ()
         self._forwarded_faults = len(before)  # Skip the faults that were injected before the run.
         self.last: ClusterView | None = None
+        self._read_quorum = watch_quorum(lab)
+        self._recorder: RunRecorder | None = None
+        monitor.context.has_quorum_events = self._read_quorum is not None
         monitor.context.ordered = self._has_ordered_events
         monitor.context.forgetful.update(
             node
@@ -115,6 +123,11 @@ class Observer:
             if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data
             for node in fault.nodes
         )
+
+    def send_quorum_to(self, recorder: RunRecorder) -> None:
+        """Also forward the changes of quorum to ``recorder``, if the backend reports them."""
+        self._recorder = recorder
+        recorder.has_quorum_events = self._read_quorum is not None
 
     def look(self, view: ClusterView) -> None:
         """Forward ``view`` to the monitor, after forwarding all faults and Raft events that preceded it."""
@@ -131,7 +144,7 @@ class Observer:
         return self.last if self.last is not None and not self._has_ordered_events else self.lab.view()
 
     def catch_up(self) -> None:
-        """Forward to the monitor the faults and Raft events that occurred since the previous call."""
+        """Forward to the monitor the faults, Raft events and changes of quorum since the previous call."""
         world = self.monitor.context
         for at, fault, changed in self.lab.fired()[self._forwarded_faults :] if self._reports_faults else ():
             self._forwarded_faults += 1
@@ -143,6 +156,11 @@ class Observer:
                     world.put_back.update(dict.fromkeys(fault.nodes, at))
         if self._reads_files:
             self.monitor.record_raft_events(self.lab.raft_events())
+        if self._read_quorum is not None and (samples := self._read_quorum()):
+            self.monitor.record_quorum(samples)
+            if self._recorder is not None:
+                for sample in samples:
+                    self._recorder.record_quorum(sample)
 
     def attended(self, executor: LabExecutor, actor: str = OPERATOR) -> ObservedExecutor:
         """Wrap ``executor`` so that the changes of ``actor`` are reported to this observer.
@@ -197,6 +215,30 @@ class ObservedExecutor(ExecutorWrapper):
             monitor.record_response(act, text)
         return result
 
+    def sleep(self, seconds: float) -> None:
+        """Sleep, and keep watching the cluster, because a rollout that an earlier step started can lose quorum now."""
+        if self.observer.monitor.context.has_quorum_events:
+            self.inner.sleep(seconds)
+            self.observer.catch_up()
+        else:
+            self._poll_while_sleeping(seconds)
+
+    def _poll_while_sleeping(self, seconds: float) -> None:
+        until = self.now() + seconds
+        while (remaining := until - self.now()) >= _CLOCK_RESOLUTION:
+            self.inner.sleep(min(remaining, self.timing.poll))
+            last = self.observer.last
+            if last is not None and self.now() - last.at < self.timing.poll - _CLOCK_RESOLUTION:
+                continue
+            # A pause does not depend on the API server. If it is still unreachable afterwards, the next step fails.
+            with suppress(OvnswapError):
+                self._poll()
+
+    def _poll(self) -> None:
+        view = self.view()
+        if self.observer.last is not view:
+            self.observer.look(view)
+
     def attempt(
         self,
         plan: Plan,
@@ -250,6 +292,8 @@ class MonitoredExecutor(ObservedExecutor):
         super().__init__(executor, Observer(executor, self.monitor))
         self._on_margins = tell
         self._recorder = recorder
+        if recorder is not None:
+            self.observer.send_quorum_to(recorder)
         self._margin = self.monitor.get_property(WorstMargin)
         self.before: ClusterView | None = None
         # This session also runs on real clusters, where an unexpected node failure cannot be distinguished from a bug.
@@ -283,6 +327,10 @@ class MonitoredExecutor(ObservedExecutor):
             self._recorder.observe(view)
         self._on_margins({database.value: margin for database, margin in self._margin.margins.items()})
         return view
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep, and poll the cluster on every backend, so that the stop conditions and the display stay current."""
+        self._poll_while_sleeping(seconds)
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         """Wait like the inner executor, but poll the cluster on every iteration even if ``condition`` does not."""

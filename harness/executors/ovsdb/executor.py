@@ -22,6 +22,7 @@ from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
 from harness.cluster._copy_scripts import CONVERT, LOAD
+from harness.cluster._quorum import QuorumReader
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
@@ -35,6 +36,7 @@ from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.ovsdb import database_files as log_files
 from harness.executors.ovsdb import election_trigger, jsonrpc, requirements, run_directories
+from harness.executors.ovsdb._quorum_watcher import QuorumWatcher
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.container_runtime import ProcessRuntime
@@ -121,6 +123,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         run_directories.remove_abandoned_directories()
         self._owner = os.getpid()
         self._closing = threading.Lock()
+        self._quorum_watcher: QuorumWatcher | None = None
         self._cleanup = ExitStack()
         atexit.register(self.close)
         try:
@@ -221,7 +224,12 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def sleep(self, seconds: float) -> None:
         self._clock.check()
-        time.sleep(seconds * self._clock.scale)
+        until = self.now() + seconds
+        # Real servers do not announce a completed start or a new configuration, so keep querying them.
+        while self._quorum_watcher is not None and until - self.now() > POLL_INTERVAL:
+            time.sleep(POLL_INTERVAL * self._clock.scale)
+            self._query_running_servers(self._quorum_watcher)
+        time.sleep(max(0.0, until - self.now()) * self._clock.scale)
         self._clock.check()
 
     @property
@@ -243,7 +251,21 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def ask(self, pods: Mapping[str, object]) -> tuple[Report, ...]:
         queries = [functools.partial(self.status, database, node) for database in DATABASES for node in pods]
-        return tuple(self._query_workers.run_all(queries))
+        reports = tuple(self._query_workers.run_all(queries))
+        if self._quorum_watcher is not None:
+            self._quorum_watcher.update(reports)
+        return reports
+
+    def watch_quorum(self) -> QuorumReader:
+        """Return a reader for the changes of quorum from now on."""
+        if self._quorum_watcher is None:
+            self._quorum_watcher = QuorumWatcher(self.machines, self.now)
+        self._query_running_servers(self._quorum_watcher)
+        return self._quorum_watcher.open_reader()
+
+    def _query_running_servers(self, watcher: QuorumWatcher) -> None:
+        queries = [functools.partial(self.status, database, node) for database, node in watcher.running_servers()]
+        watcher.update(self._query_workers.run_all(queries))
 
     def status(self, database: Database, node: str) -> Report:
         reply = self._send_control_command(

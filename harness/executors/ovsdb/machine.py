@@ -9,7 +9,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -57,6 +57,9 @@ class ProcessMachine(BaseMachine):
         self.disk = FaultyDisk(self.databases, self.log, spawner)
         self.servers: dict[Database, subprocess.Popen[bytes]] = {}
         """The most recently started ovsdb-server process of each database."""
+        self.paused_pids: frozenset[int] = frozenset()
+        self.on_process_change: Callable[[], None] = lambda: None
+        """A callback for each time that the processes of a container have been stopped, paused or resumed."""
         self._saved_copy: dict[str, bytes] | None = None
         self._spawner = spawner
         self._scale = scale
@@ -228,6 +231,7 @@ class ContainerProcesses:
             process.kill()
         for process in alive:
             process.wait()
+        self._host.on_process_change()
         return bool(alive)
 
     def stop(self) -> None:
@@ -246,6 +250,7 @@ class ContainerProcesses:
                 process.wait(timeout=max(0.0, deadline - time.monotonic()))
             process.kill()
             process.wait()
+        self._host.on_process_change()
 
     def pause(self, stop: bool) -> bool:
         """Send SIGSTOP (if ``stop`` is true) or SIGCONT to all processes, and return whether their state changed."""
@@ -256,7 +261,9 @@ class ContainerProcesses:
             self.paused = stop
             for process in alive:
                 process.send_signal(signal.SIGSTOP if stop else signal.SIGCONT)
-            return True
+            self._host.paused_pids = frozenset(process.pid for process in alive if stop)
+        self._host.on_process_change()
+        return True
 
     def pids(self) -> list[int]:
         with self._lock:

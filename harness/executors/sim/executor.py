@@ -11,6 +11,7 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
+from harness.cluster._quorum import QuorumLog, QuorumReader
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
@@ -63,6 +64,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         event_count = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
         self._client = SimulatedClient(self.machines, self._clock, self.now, self._client_addresses, event_count)
         self._journal: JournalReader | None = None
+        self._quorum_log = QuorumLog()
         self._cached_view: tuple[tuple[int, int, int], ClusterView] | None = None
         self._checker = LeaderChecker(
             self.kube, self._query_leader_flags, kube_ovn, self.machines.leader_checker_hooks()
@@ -181,6 +183,22 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             self._journal = JournalReader(self.machines.source)
             self.machines.attach_journal(self._journal.journal)
         return self._journal.events(self._origin)
+
+    def watch_quorum(self) -> QuorumReader:
+        """Return a reader for the changes of quorum from now on, with their exact times."""
+        self.machines.world.network.on_server_change = self._on_server_change
+        for database in DATABASES:
+            self._record_quorum(database)
+        return self._quorum_log.open_reader(self.now())
+
+    def _on_server_change(self, address: str) -> None:
+        for database in DATABASES:
+            if address.endswith(f":{database.raft_port}"):
+                self._record_quorum(database)
+
+    def _record_quorum(self, database: Database) -> None:
+        reports = [self.status(database, machine.name) for machine, _ in self.machines.servers(database)]
+        self._quorum_log.record(self.now(), database, reports)
 
     def _machine(self, node: str) -> SimulatedMachine:
         self._cached_view = None  # The caller may be about to change the machine.

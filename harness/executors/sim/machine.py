@@ -180,6 +180,8 @@ class SimulatedMachine(BaseMachine):
         except StartRefused as refused:
             return str(refused)
         self.servers[database] = process
+        if world.network.on_server_change is not None:
+            world.network.on_server_change(address)  # The process reported its start before it was listed here.
         return ""
 
     def compact(self, database: Database) -> None:

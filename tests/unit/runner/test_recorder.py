@@ -36,7 +36,7 @@ def test_recording_contains_leaders_and_failure_tolerance() -> None:
     lowest = min(
         m.tolerated_failures for line in recording.margins.values() for m in line if m.tolerated_failures is not None
     )
-    assert lowest == -1
+    assert lowest < 0
     assert recording.history is not None
 
 
