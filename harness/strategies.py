@@ -99,7 +99,9 @@ def planned_faults(
             return PlannedFault(step, position, fault.name, nodes[node])
         return PlannedFault(step, Position.BEFORE if position is Position.ELECTED else position, fault.name)
 
-    injection_points = st.integers(1, steps), st.sampled_from(Position)
+    # Most steps never lower the fault tolerance, so a fault that waits for that would rarely be injected.
+    positions = [position for position in Position if position is not Position.TOLERANCE]
+    injection_points = st.integers(1, steps), st.sampled_from(positions)
     return st.builds(hit, *injection_points, st.sampled_from(tuple(faults)), st.integers(0, len(nodes) - 1))
 
 

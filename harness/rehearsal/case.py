@@ -26,16 +26,20 @@ class Position(Enum):
     - AFTER: after the step completes.
     - ELECTED: at the first leader election after the step starts, before other servers learn of the new leader.
       Only elections in the step's database count. If the step has no database, any election counts.
+    - TOLERANCE: as soon as the fault tolerance is at most :attr:`PlannedFault.tolerance`, during the step or the pause
+      after it.
     """
 
     BEFORE = "before"
     DURING = "during"
     AFTER = "after"
     ELECTED = "elected"
+    TOLERANCE = "tolerance"
 
 
 _PLANNED_FAULT = re.compile(
-    r"(?P<step>\d+):(?P<position>before|during|after|elected):(?P<trouble>[a-z-]+)(@(?P<node>[-.a-z0-9]+))?"
+    r"(?P<step>\d+):((?P<position>before|during|after|elected)|tolerance=(?P<tolerance>-?\d{1,3}))"
+    r":(?P<trouble>[a-z-]+)(@(?P<node>[-.a-z0-9]+))?"
 )
 
 
@@ -45,23 +49,26 @@ class PlannedFault:
 
     ``step`` is the step's number, starting at 1, and ``trouble`` is the fault's name. ``node`` is a node name or a role
     such as ``nb-leader`` (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at injection time.
-    ``node`` is "" for a fault that affects the operator instead of a node.
+    ``node`` is "" for a fault that affects the operator instead of a node. ``tolerance`` applies only to
+    :attr:`Position.TOLERANCE`.
     """
 
     step: int
     position: Position
     trouble: str
     node: str = ""
+    tolerance: int = field(default=0, repr=False)  # The order of the runs is derived from repr() and must not change.
 
     def __str__(self) -> str:
-        return f"{self.step}:{self.position.value}:{self.trouble}" + (f"@{self.node}" if self.node else "")
+        position = f"tolerance={self.tolerance}" if self.position is Position.TOLERANCE else self.position.value
+        return f"{self.step}:{position}:{self.trouble}" + (f"@{self.node}" if self.node else "")
 
     @classmethod
     def parse(cls, text: str) -> PlannedFault:
         """Parse a string such as ``12:during:crash@NODE``. Raises :class:`BadInput` if it is invalid."""
         match = _PLANNED_FAULT.fullmatch(text)
         if match is None:
-            todo = "use the form STEP:before|during|after|elected:FAULT[@NODE]"
+            todo = "use the form STEP:before|during|after|elected|tolerance=N:FAULT[@NODE]"
             raise BadInput(f"invalid injection point {text!r}", todo=todo)
         fault = fault_catalogue.get_fault(match["trouble"])
         if fault.hands is None and not match["node"]:
@@ -73,7 +80,8 @@ class PlannedFault:
         if fault.hands is not None and match["position"] == Position.ELECTED.value:
             todo = "use before, during or after"
             raise BadInput(f"{text!r}: {fault.name} cannot be injected at an election", todo=todo)
-        return cls(int(match["step"]), Position(match["position"]), fault.name, match["node"] or "")
+        position = Position(match["position"]) if match["position"] else Position.TOLERANCE
+        return cls(int(match["step"]), position, fault.name, match["node"] or "", int(match["tolerance"] or 0))
 
 
 @dataclass(frozen=True, slots=True)

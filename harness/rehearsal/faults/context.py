@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.nb_leader import node_ips_of
+from harness.rehearsal.faults._tolerance import fault_tolerance
 from harness.rehearsal.faults.catalogue import first_in_node_ips
 
 LEADER, MEMBER, OUT = "leader", "member", "out"
@@ -20,12 +21,14 @@ class FaultContext:
         role: LEADER if the node leads any database, else MEMBER or OUT. It is "" if the fault has no target node.
         is_first_in_node_ips: Whether the node is first in the NODE_IPS of the Deployment or of its own pod.
         is_after_last_step: Whether the last step had completed.
+        tolerance: The number of server failures that the weaker database could tolerate, or None if it is unknown.
     """
 
     running_members: int
     role: str = ""
     is_first_in_node_ips: bool = False
     is_after_last_step: bool = False
+    tolerance: int | None = None
 
 
 def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = False) -> FaultContext:
@@ -44,4 +47,4 @@ def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = Fa
     # A container that restarts reads its pod's NODE_IPS, which differs from the Deployment's during a rollout.
     pod = view.central_pod(node) if node else None
     first = first_in_node_ips(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
-    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step)
+    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step, fault_tolerance(view))

@@ -27,6 +27,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal, second_operator
+from harness.rehearsal.faults._tolerance import fault_tolerance, sleep_and_poll
 from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
 from harness.rehearsal.faults.context import FaultContext, fault_context
 from harness.rehearsal.faults.second_operator import SecondOperator
@@ -287,6 +288,7 @@ class FaultInjector(ExecutorWrapper):
     def view(self) -> ClusterView:
         if self._dead:
             raise OperatorDied
+        self._inject_at_tolerance()
         view = self._lab.view()
         self._timeline.observe(view)
         if self._active_operator_faults:
@@ -318,11 +320,18 @@ class FaultInjector(ExecutorWrapper):
         def poll() -> T | None:
             if self._dead:
                 raise OperatorDied
+            self._inject_at_tolerance()
             self._run_other_actors()
             self._timeline.observe(self._lab.view())
             return condition()
 
         return self._lab.wait(poll, timeout, reason)
+
+    def sleep(self, seconds: float) -> None:
+        if self._is_awaiting_tolerance:
+            sleep_and_poll(self._lab, seconds, self._inject_at_tolerance)
+        else:
+            self._lab.sleep(seconds)
 
     def _run_other_actors(self) -> None:
         """Let concurrent operators and automation act."""
@@ -333,11 +342,26 @@ class FaultInjector(ExecutorWrapper):
 
     # -- Faults --
 
+    @property
+    def _is_awaiting_tolerance(self) -> bool:
+        """Return whether a fault of this run, or of a run that is forked from it, can be due at a certain tolerance."""
+        if self._on_injection_point is not None:
+            return True
+        return any(
+            planned.step == self._step and planned.position is Position.TOLERANCE for planned in self._pending_faults
+        )
+
+    def _inject_at_tolerance(self) -> None:
+        if self._is_awaiting_tolerance:
+            self._inject_due_faults(Position.TOLERANCE)
+
     def _pop_due_faults(self, position: Position) -> list[PlannedFault]:
         """Return the faults that are planned for ``position`` in the current step, and remove them from the queue."""
 
         def is_due(planned: PlannedFault) -> bool:
-            return planned.step == self._step and planned.position is position
+            if planned.step != self._step or planned.position is not position:
+                return False
+            return position is not Position.TOLERANCE or fault_tolerance(self._lab.view()) <= planned.tolerance
 
         if self._on_injection_point is not None:
             self._on_injection_point(is_due)

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import comb, isqrt
 
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.search.covering_array import covering_rows
 from harness.rehearsal.search.single_faults import InjectionPoint, pseudorandom_order, single_faults
@@ -63,13 +63,15 @@ def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> li
     The result consists of rounds, each with one case for every (step, fault type) combination. A round starts with the
     steps that modify the cluster, whose numbers are in ``changing``. Both the step and the fault type vary from one
     case to the next, so the first few dozen cases include each of these steps and each fault type.
+
+    If a step lowers the fault tolerance, the first round injects its node faults at the lowest tolerance.
     """
     kinds = {
         name: number for number, name in enumerate(sorted({fault.trouble for case in cases for fault in case.hits}))
     }
     counts: Counter[tuple[tuple[int, str], ...]] = Counter()
     ranked: list[tuple[int, bool, int, Case]] = []
-    for case in pseudorandom_order(cases):
+    for case in sorted(pseudorandom_order(cases), key=_is_node_fault_at_lowest_tolerance, reverse=True):
         cell = tuple((fault.step, fault.trouble) for fault in case.hits)
         diagonal = sum(kinds[fault.trouble] - fault.step for fault in case.hits[:1])
         # Cases with the same diagonal pair each step with a different fault type. Take every second diagonal first, so
@@ -78,6 +80,10 @@ def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> li
         ranked.append((counts[cell], is_read_only, 2 * diagonal % max(1, len(kinds)), case))
         counts[cell] += 1
     return [case for *_, case in sorted(ranked, key=lambda entry: entry[:3])]
+
+
+def _is_node_fault_at_lowest_tolerance(case: Case) -> bool:
+    return len(case.hits) == 1 and case.hits[0].position is Position.TOLERANCE and bool(case.hits[0].node)
 
 
 def shuffled_indexes(count: int) -> Iterator[int]:
@@ -175,7 +181,9 @@ class _FaultPairFactors:
 
     def planned_fault(self, point_index: int, fault_index: int, node: int) -> PlannedFault:
         point = self.points[point_index]
-        return PlannedFault(point.step, point.position, self.faults[fault_index].name, self.nodes[node])
+        return PlannedFault(
+            point.step, point.position, self.faults[fault_index].name, self.nodes[node], point.tolerance
+        )
 
 
 def covering_fault_pairs(

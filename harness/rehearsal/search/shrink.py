@@ -117,8 +117,8 @@ class _Shrinker:
         for number, fault in enumerate(self._case.hits):
             if fault.position is Position.BEFORE and fault.step > 1:
                 moved = replace(fault, step=fault.step - 1)
-            elif fault.position is Position.DURING:
-                moved = replace(fault, position=Position.BEFORE)
+            elif fault.position in (Position.DURING, Position.TOLERANCE):
+                moved = replace(fault, position=Position.BEFORE, tolerance=0)
             elif fault.position is Position.ELECTED and fault.step > self._case.hits[0].step:
                 moved = replace(fault, step=self._case.hits[0].step)
             else:

@@ -2,7 +2,8 @@
 
 An injection point is a position before, during or after a step. The points come from a fault-free run, so a step that
 is skipped there has no DURING point. The point after one step is the same instant as the point before the next, so
-AFTER is used only for the last step.
+AFTER is used only for the last step. A step that lowers the fault tolerance, for example by restarting a member, also
+has a TOLERANCE point at the first moment of its lowest tolerance.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import hashlib
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
+from itertools import groupby
 
 from harness.cluster import DATABASES, ClusterView
 from harness.errors import Inconclusive, Interrupted, StepFailed
@@ -19,6 +21,7 @@ from harness.procedures.request import build_plan
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import NamedFault, first_in_node_ips
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.search._tolerance_log import Period, ToleranceLog
 from harness.runner import Pace, Progress, Runner
 
 
@@ -27,12 +30,14 @@ class InjectionPoint:
     """A point in a plan at which a fault can be injected.
 
     ``nodes`` lists the nodes worth targeting there, each with its roles, such as leader or departing node.
+    ``tolerance`` applies only to :attr:`Position.TOLERANCE`.
     """
 
     step: int
     title: str
     position: Position
     nodes: tuple[tuple[str, tuple[str, ...]], ...]
+    tolerance: int = 0
 
 
 def find_node_roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], ...]:
@@ -57,6 +62,7 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
     Raises :class:`BadInput` or :class:`Refused` if the run cannot start.
     """
     with closing(open_lab(case)) as lab:
+        log = ToleranceLog(lab)
         plan = build_plan(case.wanted, lab.view(), lab.files)
         points: list[InjectionPoint] = []
 
@@ -66,6 +72,7 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
             node_roles = find_node_roles(lab.view(), plan)
             title = progress.step.title
             if progress.kind == "started":
+                log.start_step(progress.number, title)
                 points.append(InjectionPoint(progress.number, title, Position.BEFORE, node_roles))
             elif not progress.step.read_only:
                 points.append(InjectionPoint(progress.number, title, Position.DURING, points[-1].nodes))
@@ -74,13 +81,32 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
 
         lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
         try:
-            Runner(lab, plan, watch=watch, pace=Pace(case.pace)).run()
+            Runner(log, plan, watch=watch, pace=Pace(case.pace)).run()
         # Ctrl-C must end the rehearsal, instead of letting it continue with an incomplete list of points.
         except Interrupted:
             raise KeyboardInterrupt from None
         except (StepFailed, Inconclusive):
             pass
-        return points
+    points += _lowest_tolerance_points(log.periods, plan)
+    return sorted(points, key=lambda point: (point.step, point.position is Position.AFTER))
+
+
+def _lowest_tolerance_points(periods: Sequence[Period], plan: Plan) -> list[InjectionPoint]:
+    """Return a point for each step whose fault tolerance falls below its value at the start of the step.
+
+    The targets are the running members of the weaker database, because only their failure lowers the tolerance further.
+    """
+    points = []
+    for _, group in groupby(periods, key=lambda period: period.step):
+        step_periods = list(group)
+        lowest = min(step_periods, key=lambda period: period.tolerance)
+        if lowest is step_periods[0]:
+            continue
+        weaker = min(lowest.standings, key=lambda standing: standing.margin)
+        running = {lowest.view.name_at(host) for host in weaker.live.intersection(weaker.members)}
+        nodes = tuple((node, roles) for node, roles in find_node_roles(lowest.view, plan) if node in running)
+        points.append(InjectionPoint(lowest.step, lowest.title, Position.TOLERANCE, nodes, lowest.tolerance))
+    return points
 
 
 def pseudorandom_order(cases: Sequence[Case]) -> list[Case]:
@@ -103,5 +129,5 @@ def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults
     for point in injection_points:
         for fault in faults:
             nodes = [""] if fault.hands is not None else [node for node, _ in point.nodes]
-            planned += [PlannedFault(point.step, point.position, fault.name, node) for node in nodes]
+            planned += [PlannedFault(point.step, point.position, fault.name, node, point.tolerance) for node in nodes]
     return [replace(case, hits=(planned_fault,)) for planned_fault in planned]

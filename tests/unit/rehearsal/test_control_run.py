@@ -202,7 +202,7 @@ def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
 def test_control_run_records_raft_role_of_node_hit_by_fault() -> None:
     control = single_run.run(idle_cluster_case(ClusterSpec(members=3), "crash", FIRST))
     assert (control.verdict, control.ends) == (Verdict.DONE, ("done",))
-    assert control.moments == (FaultContext(3, LEADER, is_first_in_node_ips=True, is_after_last_step=False),)
+    assert control.moments == (FaultContext(3, LEADER, is_first_in_node_ips=True, tolerance=1),)
 
 
 def test_reports_count_failures_caused_by_faults_separately() -> None:
