@@ -1,0 +1,22 @@
+"""Format the exposures of a gate result as text and as JSON data."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from harness.addons.gate._exposure import ClusterExposure
+from harness.rehearsal.case import Case
+from harness.report._exposure_text import exposure_data, exposure_lines
+
+
+def format_exposures(exposures: Sequence[ClusterExposure]) -> Iterator[str]:
+    for item in exposures:
+        yield from exposure_lines(item.exposure, item.cost, item.variant.description)
+
+
+def serialize_exposures(exposures: Sequence[ClusterExposure], replay: Callable[[Case], str]) -> list[dict[str, Any]]:
+    """Return the exposures as JSON data. ``replay`` returns the replay command of a case."""
+    return [
+        {"cluster": str(item.variant), **(exposure_data(item.exposure, item.cost, replay) or {})} for item in exposures
+    ]
