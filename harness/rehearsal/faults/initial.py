@@ -16,6 +16,7 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import LabExecutor, WaitTimeout
+from harness.rehearsal._old_files import OLD_FILES, add_stopped_member
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 
 SETTLE_SECONDS = 60.0
@@ -45,6 +46,7 @@ _RECOVERY_FAULTS = (
 INITIAL_FAULTS = {
     **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
     **{fault.name: fault for fault in _RECOVERY_FAULTS},
+    OLD_FILES: NamedFault(OLD_FILES, "the spare node is a former member and still has its database files"),
 }
 """The faults that can be injected before a procedure: all node faults, plus some that only a recovery can fix."""
 
@@ -158,7 +160,13 @@ def _retry_write(lab: LabExecutor, node: str) -> None:
     retry_write(node)
 
 
+def _leave_old_files(lab: LabExecutor, node: str) -> None:
+    add_stopped_member(lab, node)
+    _kick(lab, node)
+
+
 _CUSTOM_INJECTORS: dict[str, Callable[..., None]] = {
+    OLD_FILES: _leave_old_files,
     "kicked": _kick,
     "node-deleted": lambda lab, node: lab.delete_node(node),
     "new-address": _readdress,
