@@ -23,9 +23,11 @@ def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
     Durations are compared only for clusters on which both procedures ran.
     """
     new.baseline_name, new.baseline_metrics = old.subject.label, old.metrics
+    new.compared_runs = min(new.runs, old.runs)
     current, baseline, regressions = new.metrics, old.metrics, list[str]()
     if current.pass_percent < baseline.pass_percent - MAX_PASS_RATE_DROP:
-        regressions.append(f"the pass rate fell from {baseline.pass_percent:.1f} % to {current.pass_percent:.1f} %")
+        rates = f"from {baseline.pass_percent:.1f} % to {current.pass_percent:.1f} %"
+        regressions.append(f"the pass rate fell {rates} in the compared cases")
     descriptions = {str(variant): variant.description for variant in new.variants}
     for label, now, before, allowed in (
         ("the longest write stall", current.stall_seconds, baseline.stall_seconds, MAX_STALL_INCREASE),

@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from harness.addons.gate import stages as all_stages
+from harness.addons.gate._baseline import (
+    add_baseline_runs,
+    compare_steps_by_cluster,
+    make_baseline_runner,
+    merge_step_changes,
+)
+from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
+from harness.addons.gate._first_round import split_first_round
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
-from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
 from harness.addons.gate.result import (
@@ -35,9 +43,8 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
-from harness.rehearsal.control_run import Controls
 from harness.rehearsal.corpus import CorpusEntry
-from harness.rehearsal.receipt import INTERRUPTED
+from harness.rehearsal.receipt import ALL, INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import fault_step_combinations
 from harness.util.signals import Halted, allow_interruption
@@ -58,6 +65,7 @@ class GateSettings:
         corpus: The known failures whose scenarios are tested.
         max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
         should_stop: A callback that returns true when the gate should stop.
+        min_coverage: The coverage level that is required to pass (``--at-least``). Its cases run first.
     """
 
     budget: float | None = 60.0
@@ -70,6 +78,7 @@ class GateSettings:
     strict: bool = False
     clock: Callable[[], float] = time.monotonic
     should_stop: Callable[[], bool] = lambda: False
+    min_coverage: str | None = None
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
@@ -83,37 +92,32 @@ def gate_plan(
     subject: Subject,
     settings: GateSettings = GateSettings(),
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
+    baseline: Subject | None = None,
 ) -> GateResult:
     """Lint the plan ``subject``, run it on simulated clusters with and without faults, and return the result.
 
-    Raise :class:`OvnswapError` if the plan applies to none of the test clusters.
+    ``baseline`` is a plan or a parsed runbook to compare with. Raise :class:`OvnswapError` if the plan applies to none
+    of the test clusters, or if the baseline applies to none of the plan's.
     """
     started_at = settings.clock()
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
-    findings = tuple(map(_runbook_names(subject, applicable[0]).rename_in_finding, subject.findings(applicable[0])))
-    runs = StageRunner(
-        all_stages.build_plan_stages(subject, applicable, settings.corpus, settings.profiles),
-        settings,
-        on_progress,
-        started_at,
-    )
+    changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
+    changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
+    stages = all_stages.build_plan_stages(subject, applicable, settings.corpus, settings.profiles, changed_steps)
+    runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb))
     if subject.verb != PlanVerb.RECOVER:
         runs.run_cases(
             partial(worker_pool.run, jobs=settings.jobs, should_stop=partial(settings.is_expired, started_at))
         )
+        runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
-    counted, controls = list[FailureMode](), Controls()
+    if baseline is not None:
+        run_baseline = make_baseline_runner(baseline)
+        add_baseline_runs(result, runs.counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
+    counted = []
     for failure in result.failures:
-        try:
-            with allow_interruption():
-                exemption = find_exemption(failure, subject.verb, controls)
-        except Halted:
-            exemption = "the gate was interrupted before it could check whether the fault alone causes this failure"
-        if exemption:
-            result.tolerated_failures += (replace(failure, exemption_reason=exemption),)
-        else:
-            explained = failure if settings.should_stop() else add_first_failure(failure)
-            counted.append(replace(explained, line=_find_cause_line(subject, explained)))
+        explained = failure if settings.should_stop() else add_first_failure(failure)
+        counted.append(replace(explained, line=_find_cause_line(subject, explained)))
     counted[: settings.max_real_replays] = [
         replay_on_real_servers(worst, settings, worst.shortest_run.case)
         for worst in counted[: settings.max_real_replays]
@@ -122,8 +126,15 @@ def gate_plan(
         _rename_nodes(subject, failure, record=at < MAX_DETAILED_FAILURES and not settings.should_stop())
         for at, failure in enumerate(counted)
     )
+    names, difference = _runbook_names(subject, applicable[0]), merge_step_changes(changes.values())
+    findings = dict.fromkeys([*subject.findings(applicable[0]), *difference.findings])
     return replace(
-        result, findings=findings, variants=tuple(applicable), skipped_variants=tuple(skipped), failures=failures
+        result,
+        findings=tuple(map(names.rename_in_finding, findings)),
+        step_changes=tuple(map(names.rename_in_text, difference.lines)),
+        variants=tuple(applicable),
+        skipped_variants=tuple(skipped),
+        failures=failures,
     )
 
 
@@ -151,18 +162,34 @@ class StageRunner:
     """Runs the gate's stages for one procedure. A stage is a group of test cases, such as all runs with one fault.
 
     ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
+    ``find_exemption`` is called for each failed run as it arrives, so that its control runs count toward the budget.
     """
 
     def __init__(
-        self, stages: Sequence[GateStage], settings: GateSettings, tell: GateProgressCallback, began: float
+        self,
+        stages: Sequence[GateStage],
+        settings: GateSettings,
+        tell: GateProgressCallback,
+        began: float,
+        find_exemption: ExemptionCheck = find_pair_exemption,
     ) -> None:
         self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
+        self._find_exemption = find_exemption
         self._is_complete: dict[str, bool] = {}
         self._pending: deque[StageCase] = deque()
         self._cells: dict[int, int] = {}
         """The number of (fault kind, step) combinations for each cluster size, or 0 if it is not known yet."""
         self._runs: list[StageRun] = []
+        self._exemptions: dict[tuple[str, Case], str] = {}
+        """The reason for each exempt run, by its stage and case."""
+        self._started_count = 0
+        self._unrepeatable_count = 0
         self._stop_reason = ""
+
+    @property
+    def counted_runs(self) -> list[StageRun]:
+        """The runs that are not exempt."""
+        return [run for run in self._runs if not self._get_exemption(run)]
 
     def run_cases(self, run: Callable[[Iterator[Case]], Iterable[RunSummary]]) -> None:
         """Execute all test cases with the function ``run``, and collect the results.
@@ -174,57 +201,124 @@ class StageRunner:
             stage_case = self._pending.popleft()
             while stage_case.case != summary.case:  # Skip the cases whose runs were aborted and have no result.
                 stage_case = self._pending.popleft()
-            self._runs.append((stage_case.stage, stage_case.variant, summary))
-            if not stage_case.variant.known_failure:
-                self._cells[stage_case.variant.members] = max(
-                    stage_case.fault_step_combinations, self._cells.get(stage_case.variant.members, 0)
-                )
-            failed += is_failed_run(summary, stage_case.variant)
+            stage_run = stage_case.stage, stage_case.variant, summary
+            try:
+                self._decide_exemption(stage_run)
+            except Halted:  # Without its control run, the run is neither a failure nor exempt.
+                self._pending.appendleft(stage_case)
+                continue
+            self._runs.append(stage_run)
+            self._count_combinations(stage_case)
+            failed += is_failed_run(summary, stage_case.variant) and not self._get_exemption(stage_run)
             self._report_progress(stage_case.stage, len(self._runs), failed)
-        if self._settings.should_stop():
-            self._stop_reason = INTERRUPTED
-        elif self._pending or len(self._is_complete) < len(self._stages) or not all(self._is_complete.values()):
+        if self._pending or len(self._is_complete) < len(self._stages) or not all(self._is_complete.values()):
             budget, runs = self._settings.budget, self._settings.runs
             spent = budget is not None and (runs is None or self._settings.is_expired(self._started_at))
             self._stop_reason = f"the time budget of {budget:g} s ran out" if spent else f"--runs {runs} was reached"
 
+    def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
+        """Repeat the run that represents each failure with the function ``run``, and keep the new result.
+
+        A run with faults may have been forked from another run, whereas its replay command starts in a new lab.
+        """
+        repeated: set[Case] = set()
+        with suppress(Halted):
+            while not self._settings.should_stop():
+                reported = (failure.shortest_run for failure in group_failures(self.counted_runs))
+                forked = next((item for item in reported if item.case.hits and item.case not in repeated), None)
+                if forked is None:
+                    return
+                with allow_interruption():
+                    fresh = run(forked.case)
+                repeated.add(forked.case)
+                self._unrepeatable_count += fresh.verdict is not forked.verdict
+                for index, (stage, variant, summary) in enumerate(self._runs):
+                    if summary.case == forked.case:
+                        self._decide_exemption((stage, variant, fresh))
+                        self._runs[index] = stage, variant, fresh
+
+    def _count_combinations(self, stage_case: StageCase) -> None:
+        if not stage_case.variant.known_failure:
+            members = stage_case.variant.members
+            self._cells[members] = max(stage_case.fault_step_combinations, self._cells.get(members, 0))
+
+    def _decide_exemption(self, run: StageRun) -> None:
+        stage, _, summary = run
+        if summary.has_failed and summary.case.hits:
+            with allow_interruption():
+                self._exemptions[stage, summary.case] = self._find_exemption(stage, summary)
+
+    def _get_exemption(self, run: StageRun) -> str:
+        stage, _, summary = run
+        return self._exemptions.get((stage, summary.case), "") if summary.has_failed else ""
+
     def _cases(self) -> Iterator[Case]:
         """Yield the cases of each stage in order, until the stage has used its share of the budget.
 
-        Unused budget carries over to the next stage. The first case of a stage is always yielded.
+        Unused budget carries over to the next stage. If a coverage level is required, the first round of single faults
+        directly follows the first stage, and may use the whole budget. The shares then apply to what remains.
         """
-        share, started, runs = 0.0, 0, self._settings.runs
+        required_level = self._settings.min_coverage
+        generators: dict[str, Callable[[], Iterable[StageCase]]] = {stage.name: stage.cases for stage in self._stages}
+        share, reserved = 0.0, 0.0
         for stage in self._stages:
             share += stage.budget_share
+            limit = 1.0 if required_level == ALL else reserved + (1.0 - reserved) * share
             self._is_complete[stage.name] = False
-            for number, stage_case in enumerate(stage.cases()):
-                enough = runs is not None and started >= runs * share
-                if number and (enough or self._settings.is_expired(self._started_at, share)):
-                    break
-                self._pending.append(stage_case)
-                started += 1
-                yield stage_case.case
-            else:
-                self._is_complete[stage.name] = True
+            self._is_complete[stage.name] = yield from self._take(generators[stage.name](), limit)
+            if required_level and stage is self._stages[0] and "faults" in generators:
+                first_round, others = split_first_round(generators["faults"]())
+                for stage_case in first_round:  # The budget may end before a cluster size has had any run.
+                    self._count_combinations(stage_case)
+                is_covered = yield from self._take(first_round, 1.0)
+                if not is_covered:
+                    return
+                generators["faults"], reserved = others.copy, self._measure_used_budget()
+
+    def _take(self, cases: Iterable[StageCase], limit: float) -> Generator[Case, None, bool]:
+        """Yield ``cases`` until the fraction ``limit`` of the budget is used, and return whether all were yielded.
+
+        The first case is always yielded.
+        """
+        runs = self._settings.runs
+        for number, stage_case in enumerate(cases):
+            enough = runs is not None and self._started_count >= runs * limit
+            if number and (enough or self._settings.is_expired(self._started_at, limit)):
+                return False
+            self._pending.append(stage_case)
+            self._started_count += 1
+            yield stage_case.case
+        return True
+
+    def _measure_used_budget(self) -> float:
+        """Return the used fraction of the time budget or of the run limit, whichever is larger."""
+        budget, runs = self._settings.budget, self._settings.runs
+        used_time = (self._settings.clock() - self._started_at) / budget if budget else 0.0
+        return min(1.0, max(used_time, self._started_count / runs if runs else 0.0))
+
+    def _summarize_stage(self, stage: GateStage) -> StageResult:
+        runs = [run for run in self._runs if run[0] == stage.name]
+        exempt = sum(bool(self._get_exemption(run)) for run in runs)
+        failed = sum(is_failed_run(summary, variant) for _, variant, summary in runs) - exempt
+        void = sum(summary.verdict is Verdict.VOID for _, _, summary in runs)
+        is_complete = self._is_complete.get(stage.name, False) and all(
+            pending.stage != stage.name for pending in self._pending
+        )
+        cpu = sum(summary.cpu for _, _, summary in runs)
+        return StageResult(stage.name, stage.words, len(runs), failed, void, is_complete, cpu, exempt)
+
+    def _group_exempt_runs(self) -> Iterator[FailureMode]:
+        """Yield the exempt runs, grouped by failure and by reason. Runs that end without quorum come first."""
+        groups: dict[tuple[bool, str], list[StageRun]] = {}
+        for run in self._runs:
+            if reason := self._get_exemption(run):
+                groups.setdefault((not run[2].ends_without_quorum, reason), []).append(run)
+        for (_, reason), runs in sorted(groups.items(), key=lambda group: group[0]):
+            yield from (replace(failure, exemption_reason=reason) for failure in group_failures(runs))
 
     def result(self, subject: Subject, digest: str) -> GateResult:
-        """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings.
-
-        Two faults in one run can leave a cluster that needs manual repair. Such a run therefore does not fail the gate
-        if it only gets stuck. It still fails the gate if data is lost, or if the procedure itself causes quorum loss.
-        """
-        stages, runs = list[StageResult](), self._runs
-        for stage in self._stages:
-            stage_runs = [(summary, shape) for name, shape, summary in runs if name == stage.name]
-            failed, void = (
-                sum(is_failed_run(*pair) for pair in stage_runs),
-                sum(summary.verdict is Verdict.VOID for summary, _ in stage_runs),
-            )
-            is_complete = self._is_complete.get(stage.name, False) and all(
-                tried.stage != stage.name for tried in self._pending
-            )
-            cpu = sum(summary.cpu for summary, _ in stage_runs)
-            stages.append(StageResult(stage.name, stage.words, len(stage_runs), failed, void, is_complete, cpu))
+        """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
+        runs, counted = self._runs, self.counted_runs
         tried = {
             (shape.members, cell)
             for name, shape, run_summary in runs
@@ -237,19 +331,17 @@ class StageRunner:
             findings=(),
             variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
             skipped_variants=(),
-            stages=tuple(stages),
-            failures=tuple(
-                group_failures([run for run in runs if run[0] != "pairs" or run[2].verdict is Verdict.UNSAFE])
-            ),
-            tolerated_failures=tuple(
-                group_failures([run for run in runs if run[0] == "pairs" and run[2].verdict is Verdict.STUCK])
-            ),
-            metrics=compute_metrics(runs),
+            stages=tuple(map(self._summarize_stage, self._stages)),
+            failures=tuple(group_failures(counted)),
+            tolerated_failures=tuple(self._group_exempt_runs()),
+            metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
-            incomplete_reason=self._stop_reason,
+            incomplete_reason=INTERRUPTED if self._settings.should_stop() else self._stop_reason,
             strict=self._settings.strict,
             long_stall_description=describe_long_stall(runs),
             long_stall_case=longest[1].case if (longest := find_long_stall(runs)) else None,
+            min_coverage=self._settings.min_coverage,
+            unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(tried), sum(self._cells.values()) if all(self._cells.values()) else 0),
         )
 

@@ -14,7 +14,6 @@ from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal.case import Case
-from harness.rehearsal.control_run import explain_foreign_pause
 from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason
@@ -53,10 +52,7 @@ class FailureMode:
     real_server_run: RunSummary | None = None
     recording: Recording | None = None
     exemption_reason: str = ""
-    """The reason why this failure is not held against the procedure, or "" if no such reason was found.
-
-    A run that only got stuck after two faults is always tolerated, so it has no reason here.
-    """
+    """The reason why the runs of this group are exempt, or "" if they count against the procedure."""
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
     release: str = ""
@@ -90,7 +86,8 @@ class StageResult:
     """The statistics of one gate stage, which is a group of test cases such as all runs with one fault.
 
     ``words`` describes the stage in reports. ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and
-    ``ineffective_runs`` the runs whose fault had no effect. ``is_complete`` is true if every case of the stage ran.
+    ``ineffective_runs`` the runs whose fault had no effect. ``exempt_runs`` are not included in ``failed_runs``.
+    ``is_complete`` is true if every case of the stage ran.
     """
 
     name: str
@@ -100,6 +97,7 @@ class StageResult:
     ineffective_runs: int
     is_complete: bool
     cpu_seconds: float
+    exempt_runs: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +105,7 @@ class GateMetrics:
     """The metrics used to compare two procedures.
 
     Durations are the maximum over the fault-free runs on each cluster, in simulated seconds. ``pass_percent`` is the
-    percentage of runs that passed, excluding runs whose fault had no effect.
+    percentage of runs that passed, excluding exempt runs and runs whose fault had no effect.
     """
 
     stall_seconds: Mapping[str, float]
@@ -122,8 +120,8 @@ class GateResult:
     """The gate's result for one procedure, runbook or script.
 
     ``variants`` lists the tested clusters, and ``skipped_variants`` lists the skipped clusters with the reason.
-    ``failures`` lists the failures that count against the procedure, and ``tolerated_failures`` lists those that do
-    not.
+    ``failures`` lists the failures that count against the procedure, and ``tolerated_failures`` lists the exempt
+    runs.
     """
 
     subject: Subject
@@ -158,6 +156,12 @@ class GateResult:
     """Whether the program changes nothing on a healthy cluster. Faults are injected at changes, so none was tested."""
     long_stall_case: Case | None = None
     """The test case of the run that ``long_stall_description`` describes."""
+    step_changes: tuple[str, ...] = ()
+    """The difference between the steps of the baseline and those of this procedure, with one line per step."""
+    compared_runs: int = 0
+    """The number of cases that both this procedure and the baseline ran. ``baseline_metrics`` covers only these."""
+    unrepeatable_runs: int = 0
+    """The number of failed runs that had a different verdict when they were repeated in a new lab."""
 
     @property
     def coverage_level(self) -> str:
@@ -185,6 +189,16 @@ class GateResult:
         return sum(stage.total_runs - stage.ineffective_runs for stage in self.stages)
 
     @property
+    def exempt_runs(self) -> int:
+        """The number of failed runs that do not count against the procedure. They are included in ``runs``."""
+        return sum(stage.exempt_runs for stage in self.stages)
+
+    @property
+    def exempt_runs_without_quorum(self) -> int:
+        """The number of exempt runs that ended without quorum, as their control runs did."""
+        return sum(failure.count for failure in self.tolerated_failures if failure.shortest_run.ends_without_quorum)
+
+    @property
     def verdict(self) -> str:
         if self.errors or self.failures or self.regressions or self.long_stall_description:
             return FAILED
@@ -209,12 +223,25 @@ class GateResult:
             return f"line {self.subject.first_untestable_line} cannot be simulated, and the later commands depend on it"
         if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
+        return self._describe_insufficient_runs()
+
+    def _describe_insufficient_runs(self) -> str:
+        """Return why the completed runs are not enough to pass, or "" if they are."""
+        if self.unrepeatable_runs:
+            return (
+                f"{count_noun(self.unrepeatable_runs, 'failed run')} had a different verdict when repeated; "
+                "check that the procedure is deterministic"
+            )
         effective = {stage.name: stage.total_runs - stage.ineffective_runs for stage in self.stages}
         advice = f" ({self.incomplete_reason}; raise the limit)" if self.incomplete_reason else ""
         if not effective.get("calm"):
             return f"no fault-free run was completed{advice}"
         if not any(effective.get(name) for name in FAULT_STAGES):
             return f"no injected fault had any effect{advice}"
+        if self.exempt_runs >= sum(count for name, count in effective.items() if name not in ("calm", "schedules")):
+            return f"every run with a fault is exempt{advice}"
+        if self.baseline_name and not self.compared_runs:
+            return f"the baseline ran none of the same cases{advice}"
         if self.min_coverage and COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(self.min_coverage):
             cells = " ({:,} of {:,} combinations of fault and step)".format(*self.coverage) if self.coverage[1] else ""
             return f"coverage is below --at-least {self.min_coverage}{cells}; raise --time-budget or --runs"
@@ -248,17 +275,15 @@ def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
 def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[FailureMode]:
     """Group the failed runs by kind of failure, and select the shortest run of each group.
 
-    Unsafe groups come first, then those that need the fewest faults, then the most frequent. Runs that fail because
-    another operator paused the rollout get their own group. They do not count against the procedure, and that is
-    decided for a whole group.
+    Unsafe groups come first, then those that need the fewest faults, then the most frequent.
     """
-    grouped: dict[tuple[Verdict, str, bool], list[tuple[str, ClusterVariant, RunSummary]]] = {}
+    grouped: dict[tuple[Verdict, str], list[tuple[str, ClusterVariant, RunSummary]]] = {}
     for stage, shape, summary in runs:
         if is_failed_run(summary, shape):
-            key = summary.verdict, normalize_reason(summary.reasons[0]), bool(explain_foreign_pause(summary))
+            key = summary.verdict, normalize_reason(summary.reasons[0])
             grouped.setdefault(key, []).append((stage, shape, summary))
     failures = []
-    for (verdict, kind, _), group in grouped.items():
+    for (verdict, kind), group in grouped.items():
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes, release = {variant for _, variant, _ in group}, shape.versions.kube_ovn

@@ -3,18 +3,29 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import chain, cycle, islice, takewhile
 from math import inf
 from pathlib import Path
 
 from harness.addons.gate import corpus_stage
 from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate._baseline import (
+    BaselineRunner,
+    add_baseline_runs,
+    compare_steps_by_cluster,
+    make_baseline_runner,
+    merge_step_changes,
+)
+from harness.addons.gate._script_baseline import ProgramBaseline
+from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
+from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
-from harness.addons.gate.engine import GateProgressCallback, GateSettings, StageRunner, replay_on_real_servers
+from harness.addons.gate.engine import GateProgressCallback, GateSettings, StageRun, StageRunner, replay_on_real_servers
 from harness.addons.gate.result import FAILED, FailureMode, GateResult
 from harness.addons.gate.script_campaign import (
     FAULTS,
@@ -35,8 +46,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.search.fault_plans import AllPairs
-from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import campaign
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
@@ -50,35 +60,42 @@ def gate_program(
     settings: GateSettings,
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     notify: Notify = discard,
+    baseline: Subject | None = None,
 ) -> GateResult:
     """Run a program without faults on several clusters, then with a fault at each change that it makes.
 
-    Raise :class:`BadInput` if the program cannot run here or changes nothing.
+    ``baseline`` is a program to compare with. Raise :class:`BadInput` if either one cannot run here or changes nothing.
     """
     script = Script(Path(subject.file), subject.arguments, subject.data)
     verb = subject.verb * subject.shares_file
     inferred = as_is.build_script_case(script.path, subject.base, None, subject.arguments, verb, notify).spec
-    baseline: list[StageCase] = []
+    fault_free: list[StageCase] = []
     for row, versions in enumerate(islice(cycle(settings.profiles), BASELINE_CLUSTERS)):
         shape = ClusterVariant(inferred.members, "run as it is", bool(row % 2), versions, base=inferred)
         case = Case(
             SCRIPT_REQUEST, replace(inferred, versions=versions), seed=row or None, moved=shape.has_moved_leader
         )
-        baseline.append(StageCase("calm", shape, case))
-    runner, share = _ScriptRunner(subject, script, baseline[0].case, settings, notify), 0.25 if settings.runs else 1.0
+        fault_free.append(StageCase("calm", shape, case))
+    first_case = fault_free[0].case
+    runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
+    run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
+    difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
+    faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
     result = runner.run_stages(
         on_progress,
-        GateStage("calm", share, "without faults", lambda: iter(baseline)),
-        GateStage("faults", 1 - share, "with one fault at a change", lambda: runner.generate_fault_cases(baseline[:1])),
+        GateStage("calm", share, "without faults", lambda: iter(fault_free)),
+        GateStage("faults", 1 - share, "with one fault at a change", faults),
     )
     if settings.should_stop():
         return result
+    if baseline is not None and run_baseline is not None:
+        runner.compare_with(baseline, run_baseline, result, difference)
     lint_findings = lint_script_run(
-        subject, baseline[0].case.spec, runner.first, script.make_rerun_callback(baseline[0].case, settings.should_stop)
+        subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )
     result.findings = tuple(dict.fromkeys([*lint_findings, *result.findings]))
-    runner.add_branch_findings(result, baseline[0].case.spec)
+    runner.add_branch_findings(result, first_case.spec)
     return result
 
 
@@ -102,20 +119,26 @@ def gate_runbook(
     settings: GateSettings,
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     notify: Notify = discard,
+    baseline: Subject | None = None,
 ) -> GateResult:
     """Run the gate on a runbook that lint has parsed, by executing its commands in the built-in interpreter.
 
-    The runbook is tested with and without faults on every test cluster that it applies to. Raise :class:`BadInput` if
-    it changes nothing.
+    The runbook is tested with and without faults on every test cluster that it applies to. ``baseline`` is a plan
+    or a parsed runbook to compare with. Raise :class:`BadInput` if the runbook changes nothing.
     """
     shapes, skipped = select_applicable_clusters(subject, settings.profiles)
     script = Script.from_procedure(Path(subject.file), subject.data, subject.verb)
     # Start with one cluster for each combination of versions, so that a short budget covers every release.
     firsts = {variant.versions: variant for variant in reversed(shapes)}.values()
     shapes.sort(key=lambda variant: variant not in firsts)
-    baseline = [StageCase("calm", shape, _to_script_case(subject.case(shape))) for shape in shapes]
-    runner = _ScriptRunner(subject, script, baseline[0].case, settings, notify)
+    changes = compare_steps_by_cluster(subject, baseline, shapes) if baseline is not None else {}
+    fault_free = [StageCase("calm", shape, _to_script_case(subject.case(shape))) for shape in shapes]
+    runner = _ScriptRunner(subject, script, fault_free[0].case, settings, notify)
     lines = [written.line for written in subject.to_runbook(shapes[0])[0].steps]
+    changed = [
+        runner.change_at(PlannedFault(step, Position.DURING, ""), lines)
+        for step in changes.get(shapes[0], StepChanges()).changed_steps
+    ]
 
     def corpus() -> Iterator[StageCase]:
         scenarios = corpus_stage.known_scenarios(settings.corpus, subject.verb)
@@ -126,7 +149,7 @@ def gate_runbook(
 
     def schedules() -> Iterator[StageCase]:
         for seed in range(1, SEEDS_PER_CLUSTER + 1):
-            for stage_case in baseline:
+            for stage_case in fault_free:
                 yield StageCase(
                     "schedules",
                     stage_case.variant,
@@ -134,7 +157,7 @@ def gate_runbook(
                 )
 
     def pairs() -> Iterator[StageCase]:
-        case = baseline[0].case
+        case = fault_free[0].case
         hits = sorted(
             as_is.enumerate_script_faults(case.spec, len(runner.first.changes), None), key=lambda hit: hit.step
         )
@@ -144,18 +167,20 @@ def gate_runbook(
         )
 
     without_pauses = [
-        replace(stage_case, case=replace(stage_case.case, pace=KUBECTL_SECONDS)) for stage_case in baseline
+        replace(stage_case, case=replace(stage_case.case, pace=KUBECTL_SECONDS)) for stage_case in fault_free
     ]
     stages = build_stages(
-        lambda: chain(baseline, without_pauses),
+        lambda: chain(fault_free, without_pauses),
         corpus,
         schedules,
-        lambda: runner.generate_fault_cases(baseline),
+        lambda: runner.generate_fault_cases(fault_free, changed),
         pairs,
         settings.corpus,
     )
     result = runner.run_stages(on_progress, *stages)
     result.findings, result.skipped_variants = (*subject.findings(shapes[0]), *result.findings), tuple(skipped)
+    if baseline is not None:
+        runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
     runner.add_branch_findings(result, None)
     worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
     result.failures = (*worst, *result.failures[len(worst) :])
@@ -181,13 +206,17 @@ class _ScriptRunner:
             as_is.require_changes(script.path, self.first)
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
+        self._counted_runs: list[StageRun] = []
         self._has_failed = False
         """Whether a fault-free run has failed. No further cases are started after that."""
 
-    def generate_fault_cases(self, fault_free_cases: Sequence[StageCase]) -> Iterator[StageCase]:
+    def generate_fault_cases(
+        self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
+    ) -> Iterator[StageCase]:
         """Yield a test case for each combination of fault, cluster change made by the script, and cluster size.
 
         The clusters are taken from ``fault_free_cases``. If several have the same size, the cases rotate among them.
+        ``changed`` has the numbers of the changes that differ from the baseline, which are tested first.
         """
         changes, sizes = (
             len(self.first.changes),
@@ -198,13 +227,24 @@ class _ScriptRunner:
             for size in sizes
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
-        for hit in as_is.enumerate_script_faults(largest, changes, None):
+        hits, count = as_is.enumerate_script_faults(largest, changes, None), changes * len(FAULTS)
+        hits[:count] = sorted(hits[:count], key=lambda hit: hit.step not in changed)
+        for hit in hits:
             for stage_case in map(next, turns):
                 node = stage_case.case.spec.node_names()[
                     largest.node_names().index(hit.node) % stage_case.variant.members
                 ]
                 case = replace(stage_case.case, hits=(replace(hit, node=node),))
-                yield StageCase("faults", stage_case.variant, case, changes * len(FAULTS))
+                yield StageCase("faults", stage_case.variant, case, count, hit.step in changed)
+
+    def compare_with(
+        self, baseline: Subject, run_baseline: BaselineRunner, result: GateResult, difference: StepChanges
+    ) -> None:
+        """Add the comparison with ``baseline`` to ``result``. Call this after :meth:`run_stages`."""
+        settings = self._settings
+        add_baseline_runs(result, self._counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
+        result.step_changes = difference.lines
+        result.findings = tuple(dict.fromkeys([*result.findings, *difference.findings]))
 
     def add_branch_findings(self, result: GateResult, spec: ClusterSpec | None) -> None:
         """Check the script's commands that no run executed, and add the findings to ``result`` unless it has failed.
@@ -257,8 +297,10 @@ class _ScriptRunner:
 
         The first test case must be the one that the constructor ran, because its result is reused.
         """
-        subject, runs = self._subject, StageRunner(stages, self._settings, on_progress, self._started_at)
+        subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop)
+        runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions)
         runs.run_cases(self._summaries)
+        self._counted_runs = runs.counted_runs
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
             check_missing_timeout(subject, outcome.last_call)
@@ -285,10 +327,7 @@ class _ScriptRunner:
             [first], campaign(self._script.run, rest, settings.jobs, settings.should_stop, until)
         ):
             if result is not None and not result.stopped:
-                self._results[case], summary = result, result.summary(case)
-                if result.stall is not None:  # The cluster ends up healthy, but writes stalled for too long.
-                    reasons = (f"{result.stall[1]} (limit: {MAX_STALL_SECONDS:.0f} s)",)
-                    summary = replace(summary, verdict=Verdict.STUCK, reasons=reasons)
+                self._results[case], summary = result, summarize_script_run(case, result)
                 self._has_failed |= not case.hits and bool(summary.reasons)
                 yield summary
 

@@ -6,10 +6,11 @@ Each stage takes cases from the test clusters in turn, so that it samples them e
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain, islice
+from types import MappingProxyType
 
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
@@ -44,15 +45,18 @@ class StageCase:
     """A test case with its gate stage and cluster.
 
     ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
+    ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline.
     """
 
     stage: str
     variant: ClusterVariant
     case: Case
     fault_step_combinations: int = 0
+    is_at_changed_step: bool = False
 
 
 CaseGenerator = Callable[[], Iterator[StageCase]]
+_ChangedSteps = Mapping[ClusterVariant, Collection[int]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +74,13 @@ def build_plan_stages(
     variants: Sequence[ClusterVariant],
     entries: Sequence[CorpusEntry] = (),
     profiles: Sequence[Versions] = VERSION_PROFILES,
+    changed_steps: _ChangedSteps = MappingProxyType({}),
 ) -> tuple[GateStage, ...]:
-    """Return all stages for a plan. ``entries`` is the corpus of known failures."""
+    """Return all stages for a plan.
+
+    ``entries`` is the corpus of known failures. ``changed_steps`` has, for each cluster, the numbers of the steps that
+    differ from the baseline.
+    """
 
     def corpus() -> Iterator[StageCase]:
         return (
@@ -79,12 +88,13 @@ def build_plan_stages(
             for pair in generate_corpus_cases(subject, known_scenarios(entries, subject.verb), profiles)
         )
 
-    others = [
-        partial(generate, subject, variants)
-        for generate in (generate_schedule_cases, generate_single_fault_cases, generate_fault_pair_cases)
-    ]
     return build_stages(
-        partial(generate_baseline_cases, subject, variants), corpus, others[0], others[1], others[2], entries
+        partial(generate_baseline_cases, subject, variants),
+        corpus,
+        partial(generate_schedule_cases, subject, variants),
+        partial(generate_single_fault_cases, subject, variants, changed_steps),
+        partial(generate_fault_pair_cases, subject, variants),
+        entries,
     )
 
 
@@ -124,25 +134,33 @@ def select_gate_faults() -> list[fault_catalogue.NamedFault]:
     return [fault for name, fault in fault_catalogue.FAULTS.items() if name not in UNSURVIVABLE_FAULTS]
 
 
-def generate_single_fault_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+def generate_single_fault_cases(
+    subject: Subject, variants: Sequence[ClusterVariant], changed_steps: _ChangedSteps = MappingProxyType({})
+) -> Iterator[StageCase]:
     """Yield every single-fault case on each cluster where the procedure passes without faults.
 
-    Each cluster starts with cases that inject each fault type once at each step. Clusters of equal size begin at
-    different offsets in that list, so that together they cover every (fault type, step) pair sooner.
+    Each cluster starts with cases that inject each fault type once at each step, and among those with the
+    ``changed_steps``. Clusters of equal size start at different offsets in that list, so that together they cover
+    every (fault type, step) pair sooner.
     """
     sizes, started = Counter(shape.members for shape in variants), Counter[int]()
 
     def cases_for(shape: ClusterVariant) -> list[StageCase]:
         case, size = subject.case(shape), shape.members
+        changed = changed_steps.get(shape, ())
         fault_cases = fault_plans.order_in_rounds(
-            single_faults.single_faults(case, _find_injection_points(case), select_gate_faults())
+            single_faults.single_faults(case, _find_injection_points(case), select_gate_faults()), changed
         )
         count = len(fault_step_combinations(fault_cases))
-        at = count * started[size] // sizes[size]
+        changed_count = sum(fault_case.hits[0].step in changed for fault_case in fault_cases[:count])
+        ordered: list[Case] = []
+        for part in (fault_cases[:changed_count], fault_cases[changed_count:count]):
+            offset = len(part) * started[size] // sizes[size]
+            ordered += [*part[offset:], *part[:offset]]
         started[size] += 1
         return [
-            StageCase("faults", shape, fault_case, count)
-            for fault_case in [*fault_cases[at:count], *fault_cases[:at], *fault_cases[count:]]
+            StageCase("faults", shape, fault_case, count, fault_case.hits[0].step in changed)
+            for fault_case in [*ordered, *fault_cases[count:]]
         ]
 
     return round_robin(cases_for, variants)

@@ -8,13 +8,14 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import product
 from pathlib import Path
 
 import click
 
-from harness.addons.gate import comparison as compare
 from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
+from harness.addons.gate._baseline import UnusableBaseline, compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
@@ -127,6 +128,7 @@ class GateOptions(OptionGroup):
     """The arguments after ``--``."""
     profiles: tuple[Versions, ...] = ()
     """The combinations of releases to test."""
+    share_budget: bool = False
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -149,7 +151,10 @@ class GateOptions(OptionGroup):
 @click.command(cls=programs.PassthroughCommand)
 @click.argument("subjects", metavar="RUNBOOK|PLAN|PROCEDURE... [-- ARGUMENT...]", nargs=-1)
 @click.option(
-    "--against", "base", metavar="BASE", help="Compare with this runbook or procedure, and fail if the result is worse."
+    "--against",
+    "base",
+    metavar="BASE",
+    help="Compare the steps and the runs with this runbook or procedure, and fail if the result is worse.",
 )
 @click.option(
     "--node", default="", metavar="NAME", help="The target node, for a runbook written for a specific cluster."
@@ -182,6 +187,9 @@ class GateOptions(OptionGroup):
     metavar="60s|all",
     help=f"Simulation time limit for each runbook, plan or procedure. Default: {DEFAULT_BUDGET}; "
     f"{DEFAULT_MUTANTS_BUDGET} with --mutants; no limit with --runs.",
+)
+@click.option(
+    "--share-budget", is_flag=True, help="Divide --time-budget equally among all runbooks, plans and procedures."
 )
 @at_least_option
 @click.option(
@@ -328,6 +336,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         max_real_replays=options.replays,
         time_scale=options.time_scale,
         strict=options.strict,
+        min_coverage=options.at_least,
     )
     if (user_cluster := _lab_from_cluster_files(options)) is not None:
         settings = replace(settings, profiles=(user_cluster.versions,))
@@ -343,19 +352,18 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         raise BadInput(
             f"cannot compare with {options.base}", why=baseline.rejected.not_run_reason, todo="use another --against"
         )
+    if options.share_budget and settings.budget is not None:
+        count = sum(gate_input.procedure_count for gate_input in inputs)
+        settings = replace(settings, budget=settings.budget / max(count, 1))
     results: list[GateResult] = []
     with stop_on_signals() as stop:
         settings = replace(settings, should_stop=stop)
         for gate_input in inputs:
             results += gate_input.run_gate(
-                settings if user_cluster or options.kube_ovn else gate_input.with_mentioned_release(settings)
+                settings if user_cluster or options.kube_ovn else gate_input.with_mentioned_release(settings), baseline
             )
             if stop.signal_received:
                 break
-        if baseline is not None and not stop.signal_received:
-            _compare_with_baseline(results, baseline, settings)
-    for result in results:
-        result.min_coverage = options.at_least
     _write_reports(results, [], options)
     write(
         _format_results(results, [], options.form, details=options.details), options.path, folds=options.form == "text"
@@ -382,6 +390,24 @@ class _GateInput:
     rejected: GateResult | None = None
     """The failed result for an exported plan that cannot be run, because ovnswap does not understand an edit to it."""
 
+    @property
+    def procedure_count(self) -> int:
+        """The number of procedures that the gate runs for this argument."""
+        return 1 if self.program is not None else len(self.subjects)
+
+    def select_baseline(self, candidate: Subject) -> Subject:
+        """Return the procedure of this argument with which to compare ``candidate``.
+
+        That is the procedure for the same operation, such as ``remove``. A program that is executed as a whole is
+        compared with this argument executed in the same way.
+        """
+        for subject in (self.program, *self.subjects):
+            if subject is not None and subject.verb == candidate.verb:
+                return subject
+        raise UnusableBaseline(
+            f"the baseline has no procedure to {candidate.verb} a node", todo="pass a different baseline to --against"
+        )
+
     def with_mentioned_release(self, settings: GateSettings) -> GateSettings:
         """Return ``settings`` with the Kube-OVN release that the file mentions, if it mentions exactly one."""
         if self.rejected is not None:
@@ -398,13 +424,15 @@ class _GateInput:
             settings, profiles=tuple({replace(profile, kube_ovn=release): 0 for profile in settings.profiles})
         )
 
-    def run_gate(self, settings: GateSettings) -> list[GateResult]:
+    def run_gate(self, settings: GateSettings, baseline: _GateInput | None = None) -> list[GateResult]:
         """Run the gate on this argument. Raises :class:`BadInput` if it can be neither run nor parsed."""
         if self.rejected is not None:
             return [self.rejected]
         if self.program is not None:
             try:
-                program_run = _run_gate(self.program, settings)
+                program_run = _run_gate(self.program, settings, baseline)
+            except UnusableBaseline:
+                raise
             except BadInput as error:
                 from harness.addons.gate.script_stages import gate_idle_program
 
@@ -423,13 +451,15 @@ class _GateInput:
                     # procedures instead, if there are any.
                 }
                 if not self.subjects or not always_refuses:
+                    if baseline is not None:
+                        _add_parsed_step_changes(program_run, self.subjects, baseline.subjects, settings)
                     return [program_run]
         results = []
         for subject in self.subjects:
             try:
-                results.append(_run_gate(subject, settings))
+                results.append(_run_gate(subject, settings, baseline))
             except BadInput as error:
-                if subject.is_plan:
+                if subject.is_plan or isinstance(error, UnusableBaseline):
                     raise
                 no_runs = judge.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
                 findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
@@ -493,7 +523,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
     """Implement ``--as-is``: run the scripts without analyzing them first."""
     from harness.addons.gate import script_campaign as as_is
 
-    options.reject_options("--as-is", "node", "verb", "mutants", "report")
+    options.reject_options("--as-is", "node", "verb", "mutants", "report", "share_budget")
     if options.form not in ("text", "json"):
         raise BadInput(
             f"-o {options.form} is not supported with --as-is", todo="use -o text or -o json, or remove --as-is"
@@ -524,7 +554,9 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
 
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
-    gate_options.reject_options("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
+    gate_options.reject_options(
+        "--controller", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
+    )
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
@@ -638,6 +670,7 @@ def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
 
 def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:
     """Implement ``--mutants``: measure how many injected bugs the gate detects."""
+    options.reject_options("--mutants", "share_budget")
     if options.base is not None or options.at_least or options.form not in ("text", "json"):
         raise BadInput(
             "--mutants does not support --against, --at-least, or formats other than text and json",
@@ -690,7 +723,8 @@ def _score_mutants(subject: Subject, settings: GateSettings, stopped: Callable[[
     return scoring.score_plan_mutants(subject, settings, stopped, report_progress)
 
 
-def _run_gate(subject: Subject, settings: GateSettings) -> GateResult:
+def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | None = None) -> GateResult:
+    baseline = against.select_baseline(subject) if against is not None else None
     last_report = started = time.monotonic()
     with status_line(f"gating {subject.label}") as show:
 
@@ -705,33 +739,37 @@ def _run_gate(subject: Subject, settings: GateSettings) -> GateResult:
                 print_message(message)
 
         if subject.is_plan:
-            return judge.gate_plan(subject, settings, report_progress)
+            return judge.gate_plan(subject, settings, report_progress, baseline)
         from harness.addons.gate import script_stages as plays
 
-        # No plan step can express the rebuilding of a database, so execute a recovery runbook as a script.
         if subject.verb == PlanVerb.RECOVER:
-            part = runbook.extract_procedure(subject.data, subject.file, subject.verb)
-            subject = replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
+            subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
         run = plays.gate_program if subject.procedure == ProcedureName.SCRIPT else plays.gate_runbook
-        return run(subject, settings, report_progress, print_message)
+        return run(subject, settings, report_progress, print_message, baseline)
 
 
-def _compare_with_baseline(results: Sequence[GateResult], baseline: _GateInput, settings: GateSettings) -> None:
-    """Run the gate on ``baseline`` (``--against``), and record in each result where it is worse than the baseline.
+def _to_recovery_script(subject: Subject) -> Subject:
+    """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
+    part = runbook.extract_procedure(subject.data, subject.file, subject.verb)
+    return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
 
-    A parsed procedure is compared with the baseline's procedure for the same operation, such as ``remove``. A program
-    that was executed as a whole is compared with the baseline executed in the same way.
+
+def _add_parsed_step_changes(
+    result: GateResult, subjects: Sequence[Subject], baselines: Sequence[Subject], settings: GateSettings
+) -> None:
+    """Add to a program's ``result`` how its parsed procedures differ from those of the baseline.
+
+    The runs show only the changes to the cluster. The parsed steps also include checks, waits and backups.
     """
-    by_verb = {subject.verb: _GateInput([subject]) for subject in baseline.subjects}
-    by_verb |= {"run": baseline} if baseline.program is not None else {}
-    for candidate in (result for result in results if result.stages):
-        if candidate.subject.verb not in by_verb:
-            raise BadInput(
-                f"the baseline has no procedure to {candidate.subject.verb} a node",
-                todo="pass a different baseline to --against",
-            )
-        (before,) = by_verb[candidate.subject.verb].run_gate(settings)
-        compare.compare_with_baseline(candidate, before)
+    lines: list[str] = []
+    for subject, baseline in product(subjects, baselines):
+        if subject.verb == baseline.verb:
+            with suppress(UnusableBaseline):  # The comparison of the runs still applies.
+                changes = compare_steps_by_cluster(subject, baseline, subject.select_clusters(settings.profiles[:1]))
+                difference = merge_step_changes(changes.values())
+                lines += difference.lines
+                result.findings += difference.findings
+    result.step_changes = tuple(lines) or result.step_changes
 
 
 def _format_results(

@@ -11,6 +11,9 @@ from html import escape
 
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
+    _describe_exempt_runs,
+    _exemption_lines,
+    _step_change_lines,
     format_failure_headline,
     format_metrics,
     format_metrics_line,
@@ -67,6 +70,9 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
                 title,
                 "\n".join(result.regressions or [result.long_stall_description]),
             )
+        if result.step_changes:
+            message = "\n".join(_step_change_lines(result))[:MAX_MESSAGE_LENGTH]
+            yield _annotation("notice", result, result.subject.line, "changed steps", message)
         if result.not_run_reason:
             yield _annotation("notice", result, result.subject.line, "only analyzed, not run", format_not_run(result))
     for result in results:
@@ -113,7 +119,8 @@ def format_job_summary(
     lines += ["| subject | verdict | runs | pass rate | write stall | fault tolerance | quorum |"]
     lines += ["|---|---|---|---|---|---|---|"]
     for result in results:
-        cells = [_escape_cell(result.subject.label), f"**{format_verdict(result.verdict)}**", str(result.runs)]
+        runs = f"{result.runs - result.exempt_runs}" + f" (and {result.exempt_runs} exempt)" * bool(result.exempt_runs)
+        cells = [_escape_cell(result.subject.label), f"**{format_verdict(result.verdict)}**", runs]
         cells += format_metrics(result.metrics)
         lines += [f"| {' | '.join(cells)} |"]
     lines += [line for result in results for line in ("", *_format_section(result))]
@@ -139,6 +146,11 @@ def _format_section(result: GateResult) -> Iterator[str]:
         yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
     if result.incomplete_reason:
         yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
+    if result.exempt_runs:
+        yield f"- {_describe_exempt_runs(result)}"
+        yield from (f"  - {_escape_cell(line)}" for line in _exemption_lines(result))
+    if result.baseline_name:
+        yield from _code_block(_step_change_lines(result))
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:

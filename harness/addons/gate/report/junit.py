@@ -7,7 +7,13 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from xml.etree import ElementTree
 
-from harness.addons.gate.report.text import format_failure_headline, format_location, format_real_replay
+from harness.addons.gate.report.text import (
+    _step_change_lines,
+    format_failure_headline,
+    format_location,
+    format_real_replay,
+    verdict_line,
+)
 from harness.addons.gate.result import FailureMode, GateResult
 from harness.report.rehearsal_text import event_log_lines
 from harness.util.phrases import count_noun
@@ -42,7 +48,7 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
     for stage in result.stages:
         failures = [failure for failure in result.failures if stage.name in failure.stages]
         text = "\n\n".join(_failure_text(result, failure) for failure in failures)
-        message = f"{stage.failed_runs} of {count_noun(stage.total_runs, 'run')} failed"
+        message = f"{stage.failed_runs} of {count_noun(stage.total_runs - stage.exempt_runs, 'run')} failed"
         cases.append(
             _build_case(result, f"{stage.name}: {stage.words}", message if failures else "", text, stage.cpu_seconds)
         )
@@ -58,6 +64,7 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
                 0.0,
             )
         )
+        ElementTree.SubElement(cases[-1], "system-out").text = _sanitize_xml("\n".join(_step_change_lines(result)))
     failed = sum(case.find("failure") is not None for case in cases)
     skipped = sum(case.find("skipped") is not None for case in cases)
     counts = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}
@@ -66,6 +73,7 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
     if result.subject.file:  # Jenkins' junit-10.xsd allows this attribute on a suite, but not on a test case.
         suite.set("file", _sanitize_xml(result.subject.file))
     suite.extend(cases)
+    ElementTree.SubElement(suite, "system-out").text = _sanitize_xml(verdict_line(result))
     return suite
 
 

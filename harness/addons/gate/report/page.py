@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
+    _exemption_lines,
     format_frequency,
     format_location,
     format_metrics_line,
@@ -43,6 +44,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             )
         if result.incomplete_reason:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
+        notes += [f"{label}{line}" for line in _exemption_lines(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(
                 result.subject.file and failure.line
@@ -64,13 +66,16 @@ def gate_page(results: Sequence[GateResult]) -> Page:
     heads = ("subject", "stage", "runs", "failed", "complete")
     first = 0 if several else 1  # Omit the first column if there is only one subject.
     stages = Table("Stages", heads[first:], tuple(row[first:] for row in rows), failed_rows)
+    changes = [(result.subject.label, clean(line))[first:] for result in results for line in result.step_changes]
+    changes_table = Table("Steps that differ from the baseline", ("subject", "change")[first:], tuple(changes))
+    tables = (_findings_table(results, first), changes_table, stages)
     return Page(
         title="gate: " + ", ".join(result.subject.label for result in results),
         verdict=format_verdict(overall_verdict(results)),
         summary="; ".join((f"{f.subject.label}: " if several else "") + summarize_verdict(f) for f in results),
         facts=tuple(_summary_fields(results)),
         replay=tuple(line for line in lines if line),
-        tables=tuple(table for table in (_findings_table(results, first), stages) if table.rows),
+        tables=tuple(table for table in tables if table.rows),
         runs=tuple(runs),
         notes=tuple(notes),
     )

@@ -13,7 +13,7 @@ from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.result import INCONCLUSIVE, MAX_DETAILED_FAILURES, PASSED, FailureMode, GateMetrics, GateResult
 from harness.addons.runbooks.execution_method import format_execution_method
-from harness.addons.runbooks.lint import ERROR, NO_TIMEOUT, LintFinding
+from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
@@ -63,7 +63,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         )
     for finding in result.findings:
         if finding not in result.root_cause_findings and (
-            details or finding.level == ERROR or finding.rule in (NO_TIMEOUT, NOT_REACHED)
+            details or finding in result.errors or finding.rule in (NO_TIMEOUT, NOT_REACHED)
         ):
             yield _finding_line(result, finding, details=details)
     for refused in result.refused:
@@ -73,7 +73,9 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if result.runs:
         yield f"metrics: {format_metrics_line(result.metrics)}"
     if result.baseline_metrics is not None:
-        yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({result.baseline_name})"
+        compared = f"{result.baseline_name}, in {count_noun(result.compared_runs, 'compared case')}"
+        yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({compared})"
+        yield from _step_change_lines(result)
     if result.not_run_reason:
         yield format_not_run(result)
     if result.way:
@@ -92,15 +94,34 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     for stage in result.stages:
         more = "" if stage.is_complete else " (a sample)"
         void = f", {stage.ineffective_runs} in which the fault had no effect" if stage.ineffective_runs else ""
-        yield (
-            f"{stage.name}: {count_noun(stage.total_runs, 'run')} {stage.words}{more}: {stage.failed_runs} failed{void}"
-        )
+        exempt = f", {stage.exempt_runs} exempt" if stage.exempt_runs else ""
+        runs = count_noun(stage.total_runs, "run")
+        yield f"{stage.name}: {runs} {stage.words}{more}: {stage.failed_runs} failed{exempt}{void}"
+    yield from _exemption_lines(result)
+
+
+def _step_change_lines(result: GateResult) -> list[str]:
+    """Return the difference between the steps of the baseline and those of the procedure, with a heading."""
+    if not result.step_changes:
+        return ["steps: same as in the baseline"]
+    return ["steps: changed from the baseline", *(f"  {clean(line)}" for line in result.step_changes)]
+
+
+def _exemption_lines(result: GateResult) -> Iterator[str]:
     for failure in result.tolerated_failures[:MAX_SHOWN_FAILURES]:
-        why = failure.exemption_reason or "a run with two faults is allowed to need manual repair"
+        quorum = " and without quorum" if failure.shortest_run.ends_without_quorum else ""
         yield (
-            f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}: "
-            f"{clean(failure.words)} ({why})"
+            f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}{quorum}: "
+            f"{clean(failure.words)} ({clean(failure.exemption_reason)})"
         )
+    if hidden := sum(failure.count for failure in result.tolerated_failures[MAX_SHOWN_FAILURES:]):
+        yield f"tolerated: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
+
+
+def _describe_exempt_runs(result: GateResult) -> str:
+    without_quorum = result.exempt_runs_without_quorum
+    note = f" ({without_quorum} ended without quorum, as did the control run)" if without_quorum else ""
+    return f"{count_noun(result.exempt_runs, 'exempt run')} not counted{note}"
 
 
 def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -> Iterator[str]:
@@ -144,9 +165,11 @@ def summarize_verdict(result: GateResult) -> str:
     failed_without_fault = (
         sum(stage.failed_runs for stage in result.stages if stage.name in ("calm", "schedules")) if failed else 0
     )
-    parts = [f"{failed or 'none'} of {count_noun(result.runs, 'run')} failed" if result.runs else "not run"]
+    counted = count_noun(result.runs - result.exempt_runs, "run")
+    parts = [f"{failed or 'none'} of {counted} failed" if result.runs else "not run"]
     parts[0] = "no changes on a healthy cluster" if result.is_idle else parts[0]
     parts[0] += f", {failed_without_fault} of them without an injected fault" if failed_without_fault else ""
+    parts += [_describe_exempt_runs(result)] if result.exempt_runs else []
     parts += [result.inconclusive_reason] if result.verdict == INCONCLUSIVE else []
     if result.verdict == PASSED:
         tested, cells = result.coverage
@@ -161,7 +184,8 @@ def summarize_verdict(result: GateResult) -> str:
 
 def format_metrics_line(metrics: GateMetrics) -> str:
     """Return the metrics as one sentence."""
-    return ", ".join(format_metrics(metrics))
+    pass_rate, *durations = format_metrics(metrics)
+    return f"{pass_rate}; without faults: {', '.join(durations)}"
 
 
 def format_metrics(metrics: GateMetrics) -> list[str]:
@@ -290,17 +314,22 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
                 "name": stage.name,
                 "tried": stage.total_runs,
                 "bad": stage.failed_runs,
+                "exempt": stage.exempt_runs,
                 "withoutEffect": stage.ineffective_runs,
                 "whole": stage.is_complete,
                 "cpuSeconds": round(stage.cpu_seconds, 2),
             }
             for stage in result.stages
         ],
+        "exemptRuns": result.exempt_runs,
+        "exemptRunsWithoutQuorum": result.exempt_runs_without_quorum,
         "figures": _metrics_data(result.metrics),
         "against": {
             "subject": result.baseline_name,
             "figures": _metrics_data(result.baseline_metrics),
             "worse": list(result.regressions),
+            "comparedRuns": result.compared_runs,
+            "stepChanges": list(result.step_changes),
         }
         if result.baseline_metrics is not None
         else None,

@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
+from harness.addons.gate._exemptions import PlanExemptions
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, cluster_variants
-from harness.addons.gate.excuses import find_exemption
-from harness.addons.gate.result import group_failures
 from harness.addons.gate.subject import built_in_subjects
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
+from harness.rehearsal.control_run import explain_foreign_pause
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 from tests.support import step_lookup
@@ -28,8 +28,7 @@ def rehearse(fault: str) -> RunSummary:
 
 
 def exemptions(*runs: RunSummary) -> list[bool]:
-    failures = group_failures([("faults", VARIANT, run) for run in runs])
-    return sorted(bool(find_exemption(failure, "remove")) for failure in failures)
+    return sorted(bool(PlanExemptions("remove")("faults", run)) for run in runs)
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +42,8 @@ def test_pause_after_final_resume_is_exempt(late_pause: RunSummary) -> None:
 
 def test_pause_does_not_exempt_other_problem(late_pause: RunSummary) -> None:
     other = "P13: deployment/ovn-central was left with minReadySeconds 30 (originally 0)"
-    assert exemptions(replace(late_pause, reasons=(*late_pause.reasons, other))) == [False]
+    assert explain_foreign_pause(late_pause)
+    assert not explain_foreign_pause(replace(late_pause, reasons=(*late_pause.reasons, other)))
 
 
 @pytest.mark.parametrize("fault", ["1:before:foreign-pause", "23:during:operator-dies"])

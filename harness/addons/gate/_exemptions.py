@@ -1,0 +1,107 @@
+"""Decide for each failed run of a plan whether it is exempt from failing the gate.
+
+A control run injects the same faults into an idle cluster. A run that ends without quorum is never exempt unless its
+control run does too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import cache
+
+from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.procedure_names import PlanVerb
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.control_run import Controls, comparable_size, idle_cluster_case
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.faults.context import OUT
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.util.tagged_text import has_tag
+
+ExemptionCheck = Callable[[str, RunSummary], str]
+"""A function that takes a stage name and a failed run. It returns why the run is exempt, or "" if it is not."""
+
+PAIR_NEEDS_REPAIR = "a run with two faults is allowed to need manual repair"
+PAIR_LOSES_QUORUM = "the same two faults also leave an idle cluster without quorum"
+
+
+def find_pair_exemption(stage: str, run: RunSummary) -> str:
+    """Exempt a run that two faults left stuck but with quorum. This is the only rule that needs no control run."""
+    return PAIR_NEEDS_REPAIR if is_stuck_pair(stage, run) and not run.ends_without_quorum else ""
+
+
+def is_stuck_pair(stage: str, run: RunSummary) -> bool:
+    return stage == "pairs" and run.verdict is Verdict.STUCK
+
+
+class PlanExemptions:
+    """The :data:`ExemptionCheck` for plans that perform the operation ``verb``. It caches its control runs."""
+
+    def __init__(self, verb: str) -> None:
+        self._verb = verb
+        self._run_control = cache(single_run.run)
+        self._controls = Controls()
+
+    def __call__(self, stage: str, run: RunSummary) -> str:
+        if not is_stuck_pair(stage, run):
+            return find_single_fault_exemption(run, self._verb, self._controls)
+        if not run.ends_without_quorum:
+            return PAIR_NEEDS_REPAIR
+        controls = map(self._run_control, _generate_pair_controls(run))
+        return PAIR_LOSES_QUORUM if any(control.ends_without_quorum for control in controls) else ""
+
+
+def find_single_fault_exemption(run: RunSummary, verb: str, controls: Controls) -> str:
+    """Return why the failed ``run`` is exempt, or "" if it is not. Only a run with exactly one fault can be exempt."""
+    if len(run.case.hits) != 1:
+        return ""
+    reason = _explain_stop(run, verb)
+    if reason and not (run.ends_without_quorum and controls.has_unexplained_quorum_loss(run)):
+        return reason
+    return controls.attribution_reason(run)
+
+
+def _explain_stop(run: RunSummary, verb: str) -> str:
+    """Return why the procedure could not finish after the run's only fault, or "" if it should have finished."""
+    if run.verdict is not Verdict.STUCK:
+        return ""
+    (hit,) = run.case.hits
+    is_lost, is_target = hit.trouble == "node-loss", hit.node == run.case.wanted.node
+    # A plan that was supplied as a fixed list of steps cannot adapt to the fault, so stopping can be correct.
+    if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):
+        if fault_catalogue.get_fault(hit.trouble).hands is OperatorFault.KICKS:
+            return (
+                "the plan stops because other automation kicks a member, and an operator must stop that "
+                "automation first"
+            )
+        if is_lost and not is_target:
+            return "the plan stops because another node is permanently down, and that node must be replaced first"
+    # A repair cannot replace the pod of a dead node. Kubernetes keeps that pod until its kubelet responds (Kubernetes
+    # documentation, Pod Lifecycle).
+    is_only_incomplete = all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
+    if verb == PlanVerb.REPAIR and is_lost and is_target and is_only_incomplete:
+        return "the repair cannot finish because its node is permanently down, and the run caused no other problem"
+    return ""
+
+
+def _generate_pair_controls(run: RunSummary) -> Iterator[Case]:
+    """Yield the control runs for a run with two faults: one for each placement of the leader.
+
+    Faults on different nodes are injected on different members of the idle cluster. A fault is left out if the run did
+    not reach it, or if its node was neither a member nor joining.
+    """
+    case = run.case
+    injected = list(zip(case.hits, run.moments, strict=False))
+    hits = [hit for hit, context in injected if context.role != OUT or hit.node == case.new_node]
+    if not hits:
+        return
+    members = min(comparable_size(case, context) for _, context in injected)
+    spec = replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
+    targets = dict.fromkeys(hit.node for hit in hits if hit.node)
+    nodes = {target: spec.node_names()[index % members] for index, target in enumerate(targets)}
+    faults = tuple(PlannedFault(1, Position.BEFORE, hit.trouble, nodes.get(hit.node, "")) for hit in hits)
+    for move_leader in (False, True)[:members]:
+        yield replace(idle_cluster_case(spec, faults[0].trouble, faults[0].node, move_leader=move_leader), hits=faults)

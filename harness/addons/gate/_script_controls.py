@@ -1,0 +1,54 @@
+"""Summarize the runs of scripts and runbooks for the gate, and decide for each failed run whether it is exempt."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from harness.addons.gate._exemptions import PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
+from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
+from harness.rehearsal.case import Case, Position
+from harness.rehearsal.control_run import is_same_failure
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.verdict import MAX_STALL_SECONDS
+
+_IDLE_SCRIPT = Script(Path("control.sh"), data=b"#!/bin/bash\nsleep 1\n", way=INTERPRETED)
+
+
+def summarize_script_run(case: Case, result: ScriptRun) -> RunSummary:
+    """Return the summary of a script's run. A write stall above the limit makes the run stuck."""
+    summary = result.summary(case)
+    if not all(result.judged.end.leaders.values()):
+        summary = replace(summary, ends_without_quorum=True)
+    if result.stall is None:
+        return summary
+    return replace(summary, verdict=Verdict.STUCK, reasons=(f"{result.stall[1]} (limit: {MAX_STALL_SECONDS:.0f} s)",))
+
+
+class ScriptExemptions:
+    """The exemption check for scripts and runbooks. Its control run is a script that changes nothing."""
+
+    def __init__(self, should_stop: Callable[[], bool]) -> None:
+        self._should_stop = should_stop
+        self._controls: dict[Case, RunSummary] = {}
+
+    def __call__(self, stage: str, run: RunSummary) -> str:
+        if reason := find_pair_exemption(stage, run):
+            return reason
+        if is_stuck_pair(stage, run):
+            return PAIR_LOSES_QUORUM if self._run_control(run.case).ends_without_quorum else ""
+        if len(run.case.hits) != 1 or not run.has_failed:
+            return ""
+        control = self._run_control(run.case)
+        if control.has_failed and is_same_failure(run, control):
+            return f"{run.case.hits[0].trouble} causes the same failure in the initial cluster without a procedure"
+        return ""
+
+    def _run_control(self, case: Case) -> RunSummary:
+        hits = tuple(replace(hit, step=0, position=Position.BEFORE) for hit in case.hits)
+        control = Case(SCRIPT_REQUEST, case.spec, hits, moved=case.moved)
+        if control not in self._controls:
+            self._controls[control] = summarize_script_run(control, _IDLE_SCRIPT.run(control, self._should_stop))
+        return self._controls[control]
