@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.nb_leader import node_ips_of
-from harness.rehearsal.faults._tolerance import fault_tolerance
 from harness.rehearsal.faults.catalogue import first_in_node_ips
 
 LEADER, MEMBER, OUT = "leader", "member", "out"
@@ -47,4 +46,4 @@ def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = Fa
     # A container that restarts reads its pod's NODE_IPS, which differs from the Deployment's during a rollout.
     pod = view.central_pod(node) if node else None
     first = first_in_node_ips(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
-    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step, fault_tolerance(view))
+    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step)

@@ -27,7 +27,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal, second_operator
-from harness.rehearsal.faults._tolerance import fault_tolerance, sleep_and_poll
+from harness.rehearsal.faults._tolerance import ToleranceWatch
 from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
 from harness.rehearsal.faults.context import FaultContext, fault_context
 from harness.rehearsal.faults.second_operator import SecondOperator
@@ -139,6 +139,7 @@ class FaultInjector(ExecutorWrapper):
         self._observer = observer
         self._context = observer.monitor.context
         self._timeline = timeline
+        self._watch = ToleranceWatch(lab)
         self.monitor = StepContracts()
         self._case = case
         self._pending_faults = list(case.hits)
@@ -320,16 +321,17 @@ class FaultInjector(ExecutorWrapper):
         def poll() -> T | None:
             if self._dead:
                 raise OperatorDied
-            self._inject_at_tolerance()
             self._run_other_actors()
             self._timeline.observe(self._lab.view())
             return condition()
 
+        if self._is_awaiting_tolerance:
+            return self._watch.wait(poll, timeout, reason, self._inject_at_tolerance)
         return self._lab.wait(poll, timeout, reason)
 
     def sleep(self, seconds: float) -> None:
         if self._is_awaiting_tolerance:
-            sleep_and_poll(self._lab, seconds, self._inject_at_tolerance)
+            self._watch.sleep(seconds, self._inject_at_tolerance)
         else:
             self._lab.sleep(seconds)
 
@@ -352,7 +354,7 @@ class FaultInjector(ExecutorWrapper):
         )
 
     def _inject_at_tolerance(self) -> None:
-        if self._is_awaiting_tolerance:
+        if self._is_awaiting_tolerance and not self._dead:
             self._inject_due_faults(Position.TOLERANCE)
 
     def _pop_due_faults(self, position: Position) -> list[PlannedFault]:
@@ -361,7 +363,7 @@ class FaultInjector(ExecutorWrapper):
         def is_due(planned: PlannedFault) -> bool:
             if planned.step != self._step or planned.position is not position:
                 return False
-            return position is not Position.TOLERANCE or fault_tolerance(self._lab.view()) <= planned.tolerance
+            return position is not Position.TOLERANCE or self._watch.tolerance() <= planned.tolerance
 
         if self._on_injection_point is not None:
             self._on_injection_point(is_due)
@@ -404,9 +406,8 @@ class FaultInjector(ExecutorWrapper):
 
     def _inject(self, planned: PlannedFault) -> None:
         fault, node = fault_catalogue.get_fault(planned.trouble), self._resolve_node(planned)
-        injected = InjectedFault(
-            self._lab, planned, fault_context(self._lab.view(), node, is_after_last_step=self._last_step_done)
-        )
+        context = fault_context(self._lab.view(), node, is_after_last_step=self._last_step_done)
+        injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
         self._injected.append(injected)
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.hands is None:

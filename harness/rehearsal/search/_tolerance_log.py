@@ -9,7 +9,7 @@ from typing import TypeVar
 from harness.cluster import ClusterView
 from harness.cluster.forecast import Standing
 from harness.executor import LabExecutor
-from harness.rehearsal.faults._tolerance import database_standings, sleep_and_poll
+from harness.rehearsal.faults._tolerance import ToleranceWatch
 from harness.runner.executor_wrapper import ExecutorWrapper
 
 T = TypeVar("T")
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Period:
-    """A part of one step in which the same members are configured and running. ``view`` is its first poll."""
+    """A part of one step in which the same members are configured and running. ``view`` shows its start."""
 
     step: int
     title: str
@@ -33,33 +33,33 @@ class Period:
 class ToleranceLog(ExecutorWrapper):
     """An executor wrapper that divides a run into ``periods``. The pause after a step belongs to that step.
 
-    It polls wherever :class:`harness.rehearsal.faults.injection.FaultInjector` can inject a fault at a given tolerance.
+    It checks the tolerance at the same times as :class:`harness.rehearsal.faults.injection.FaultInjector`.
     """
 
     def __init__(self, lab: LabExecutor) -> None:
         super().__init__(lab)
         self._lab = lab
+        self._watch = ToleranceWatch(lab)
         self.periods: list[Period] = []
 
     def start_step(self, number: int, title: str) -> None:
-        view = self.view()
-        self.periods.append(Period(number, title, view, database_standings(view)))
+        self._update()
+        self.periods.append(Period(number, title, self._lab.view(), self._watch.standings()))
 
     def view(self) -> ClusterView:
-        view = self._lab.view()
-        if self.periods:
-            current, standings = self.periods[-1], database_standings(view)
-            current.seconds = view.at - current.view.at
-            if standings != current.standings:
-                self.periods.append(Period(current.step, current.title, view, standings))
-        return view
+        self._update()
+        return self._lab.view()
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
-        def poll() -> T | None:
-            self.view()
-            return condition()
-
-        return self._lab.wait(poll, timeout, reason)
+        return self._watch.wait(condition, timeout, reason, self._update)
 
     def sleep(self, seconds: float) -> None:
-        sleep_and_poll(self._lab, seconds, self.view)
+        self._watch.sleep(seconds, self._update)
+
+    def _update(self) -> None:
+        if not self.periods:
+            return
+        current, standings = self.periods[-1], self._watch.standings()
+        current.seconds = self._lab.now() - current.view.at
+        if standings != current.standings:
+            self.periods.append(Period(current.step, current.title, self._lab.view(), standings))

@@ -17,6 +17,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RollNextPod, Step
 from harness.rehearsal import forked_runs, single_run
+from harness.rehearsal._exposure import measure_exposure
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.faults.context import OUT
@@ -124,6 +125,16 @@ def test_first_round_hits_every_step_with_forecast_of_zero_at_tolerance_zero(ver
             assert context.role != OUT, hit
             assert summary.without > 0, hit
     assert restarts >= 2
+    assert not joins & {step.number for step in measure_exposure(case).steps}
+
+
+@pytest.mark.slow
+def test_fault_lands_in_restart_that_ends_between_two_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.executors.sim.executor.POLL_INTERVAL", 20.0)
+    case = Case(REQUESTS["replace"], replace(LAB, versions=CURRENT_PROFILES[0]))
+    points = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE]
+    assert [point.title for point in points] == ["roll pod 2 of 3", "roll pod 3 of 3"]
+    assert single_run.run(single_faults(case, points, [get_fault("restart")])[0]).without > 0
 
 
 def test_fault_lands_at_lowest_tolerance_of_step_that_sleeps() -> None:
