@@ -10,8 +10,12 @@ from harness.rehearsal.case import Case
 from harness.util.phrases import count_noun
 
 
-def exposure_lines(exposure: Exposure | None, cost: FailureCost, cluster: str = "") -> list[str]:
-    """Format when a single failure would cost quorum, what such failures cost, and whether more members would help.
+def exposure_lines(exposure: Exposure | None, cost: FailureCost) -> list[str]:
+    return [f"{label}: {text}" for label, text in exposure_facts(exposure, cost)]
+
+
+def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = "") -> list[tuple[str, str]]:
+    """Return (label, text) pairs for the steps without fault tolerance, the cost of a failure, and the members needed.
 
     ``cluster`` describes the cluster on which the steps were measured, if the report covers several clusters. The
     result is empty if the exposure is unknown, or if there is none.
@@ -24,7 +28,7 @@ def exposure_lines(exposure: Exposure | None, cost: FailureCost, cluster: str = 
         when += ", and after the change"
     if cluster:
         when += f" (on {cluster})"
-    return [f"exposure: {when}", f"cost: {_describe_cost(cost)}", f"members: {_describe_members(exposure)}"]
+    return [("exposure", when), ("cost", _describe_cost(cost)), ("members", _describe_members(exposure))]
 
 
 def _format_steps(numbers: Sequence[int]) -> str:

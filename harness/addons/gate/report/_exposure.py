@@ -7,12 +7,13 @@ from typing import Any
 
 from harness.addons.gate._exposure import ClusterExposure
 from harness.rehearsal.case import Case
-from harness.report._exposure_text import exposure_data, exposure_lines
+from harness.report._exposure_text import exposure_data, exposure_facts
 
 
-def format_exposures(exposures: Sequence[ClusterExposure]) -> Iterator[str]:
+def format_exposures(exposures: Sequence[ClusterExposure]) -> Iterator[tuple[str, str]]:
+    """Yield the (label, text) pairs that describe each exposure."""
     for item in exposures:
-        yield from exposure_lines(item.exposure, item.cost, item.variant.description)
+        yield from exposure_facts(item.exposure, item.cost, item.variant.description)
 
 
 def serialize_exposures(exposures: Sequence[ClusterExposure], replay: Callable[[Case], str]) -> list[dict[str, Any]]:
