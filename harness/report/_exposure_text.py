@@ -27,7 +27,7 @@ def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = 
     if exposure.is_permanent:
         when += ", and after the change"
     if cluster:
-        when += f" (on {cluster})"
+        when += f", on {cluster}"
     return [("exposure", when), ("cost", _describe_cost(cost)), ("members", _describe_members(exposure))]
 
 
