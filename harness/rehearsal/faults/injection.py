@@ -521,12 +521,13 @@ class FaultInjector(ExecutorWrapper):
             self._context.exempt_quorum_loss(self._lab.now())
 
     def _kick(self, injected: InjectedFault) -> None:
-        if self._automation.kick_unlisted_servers(ObservedExecutor(self._lab, self._observer, AUTOMATION)):
+        # Exempt each kick immediately. If it costs quorum, the monitor learns of that before the next kick is sent.
+        lab = ObservedExecutor(self._lab, self._observer, AUTOMATION)
+        if self._automation.kick_unlisted_servers(lab, lambda: self._context.exempt_quorum_loss(self._lab.now())):
             injected.changed = True
             self._timeline.log_event(
                 self._lab.now(), "automation kicked a server that is not in its list", MarkKind.HANDS
             )
-            self._context.exempt_quorum_loss(self._lab.now())
 
     def _start_second_operator(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
         request, old_address = self._case.wanted, ""

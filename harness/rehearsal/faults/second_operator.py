@@ -173,8 +173,11 @@ class OutdatedAutomation:
 
     # -- Membership --
 
-    def kick_unlisted_servers(self, lab: LabExecutor) -> bool:
-        """Kick every server whose address was not in NODE_IPS before the procedure (ovn-kubernetes #1747)."""
+    def kick_unlisted_servers(self, lab: LabExecutor, on_kick: Callable[[], None] = lambda: None) -> bool:
+        """Kick every server whose address was not in NODE_IPS before the procedure (ovn-kubernetes #1747).
+
+        ``on_kick`` is called after each accepted kick. Return whether there was one.
+        """
         view, changed = lab.view(), False
         for database in DATABASES:
             leader = view.leader(database)
@@ -183,7 +186,9 @@ class OutdatedAutomation:
             node, status = leader
             unlisted = [server for server in status.servers if host_of(server.address) not in self.view.node_ips]
             for server in unlisted:
-                changed |= lab.kick(database, node, server.address).ok
+                if lab.kick(database, node, server.address).ok:
+                    changed = True
+                    on_kick()
         return changed
 
 

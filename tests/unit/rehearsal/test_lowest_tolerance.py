@@ -137,6 +137,15 @@ def test_fault_lands_in_restart_that_ends_between_two_polls(monkeypatch: pytest.
     assert single_run.run(single_faults(case, points, [get_fault("restart")])[0]).without > 0
 
 
+@pytest.mark.slow
+def test_quorum_loss_from_automation_kick_during_restart_is_not_blamed_on_procedure() -> None:
+    case = Case(REQUESTS["replace"], LAB)
+    point = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE][-1]
+    summary = single_run.run(single_faults(case, [point], [get_fault("auto-kick")])[0])
+    assert summary.without > 0
+    assert summary.verdict is Verdict.REFUSED
+
+
 def test_fault_lands_at_lowest_tolerance_of_step_that_sleeps() -> None:
     (point,) = [point for point in find_injection_points(SLEEPING) if point.position is Position.TOLERANCE]
     assert point.tolerance == 0
