@@ -25,6 +25,7 @@ from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.file_guard import add_file_damage
+from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal
@@ -213,10 +214,10 @@ class RehearsalRun:
         try:
             self._attempt()
             self._injector.prepare_for_retry()
-            if is_guarded(self._case.wanted.procedure):
+            if self._may_retry:
                 self._retry()
             self._end_faults_and_settle()
-            if is_guarded(self._case.wanted.procedure):
+            if self._may_retry:
                 self._retry_refused()
         except NoEffect:
             return
@@ -224,6 +225,18 @@ class RehearsalRun:
             self._history = client.stop()
             self._injector.stop_other_actors()
         self._lab.sleep(REPLICATION_DELAY)
+
+    @property
+    def _may_retry(self) -> bool:
+        """Whether the operator reruns a command that did not complete.
+
+        Without a fault, a user's procedure must complete in one run, as its saved plan must. A rerun would hide that it
+        stops every time.
+        """
+        case = self._case
+        if is_python_procedure(case.wanted.procedure):
+            return bool(case.hits or case.spec.down or faulty_nodes(case.spec))
+        return is_guarded(case.wanted.procedure)
 
     def _attempt(self) -> None:
         """Create the plan, run it once and record the outcome."""
