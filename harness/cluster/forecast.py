@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster._rollout_state import RolloutState
 from harness.cluster.health import majority, margin
 
 
@@ -33,16 +34,20 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """The predicted membership of both databases at one point in a plan."""
+    """The predicted membership of both databases at one point in a plan.
+
+    If ``rollout`` is None, the forecast omits the restarts that Kubernetes performs in response to kubectl commands.
+    """
 
     nb: Standing
     sb: Standing
+    rollout: RolloutState | None = None
 
     @classmethod
     def from_view(cls, view: ClusterView) -> Forecast:
-        """Return the initial state, based on the server statuses in ``view``."""
+        """Return the initial state, based on the server statuses and the Deployment in ``view``."""
         nb, sb = (Standing(health.member_hosts(view, db), health.live_hosts(view, db)) for db in DATABASES)
-        return cls(nb, sb)
+        return cls(nb, sb, RolloutState.from_view(view))
 
     def standing(self, database: Database) -> Standing:
         return self.nb if database is Database.NB else self.sb
@@ -67,12 +72,17 @@ class Forecast:
             Standing(old.members if host in old.members else (*old.members, host), old.live | {host})
             for old in (self.nb, self.sb)
         )
-        return Forecast(nb, sb)
+        return replace(self, nb=nb, sb=sb)
+
+    def with_host_up(self, host: str) -> Forecast:
+        """Return the state in which the servers at ``host`` run again, without changing the membership."""
+        nb, sb = (replace(old, live=old.live | {host}) for old in (self.nb, self.sb))
+        return replace(self, nb=nb, sb=sb)
 
     def with_host_down(self, host: str) -> Forecast:
         """Return the state in which the servers at ``host`` are down."""
         nb, sb = (replace(old, live=old.live - {host}) for old in (self.nb, self.sb))
-        return Forecast(nb, sb)
+        return replace(self, nb=nb, sb=sb)
 
     def worst_restart(self, hosts: tuple[str, ...] | None = None) -> Forecast:
         """Return the worst state that restarting one of ``hosts`` can cause. The default is all members."""

@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, STOPPED, RunRecord
+from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
@@ -87,6 +87,12 @@ class LockedCluster:
         """Whether a signal, rather than a stop condition or ``ovnswap abort``, asked the last plan to stop."""
         return self._journal.control is not None and self._journal.control.was_signaled
 
+    def has_unfinished_run(self, request: PlanRequest) -> bool:
+        """Return whether the cluster records an unfinished run of the same change with the same procedure."""
+        if (record := unfinished(self.lock.runs)) is None:
+            return False
+        return (record.procedure, record.words) == (request.procedure, request.description)
+
     def run_plan(
         self,
         request: PlanRequest,
@@ -125,7 +131,8 @@ class LockedCluster:
                 todo="remove the option",
             )
         skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
-        view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until)
+        has_started = bool(timeout or until or back) or self.has_unfinished_run(request)
+        view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
         self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
         journal.control = control
         if should_stop is not None:
@@ -161,7 +168,7 @@ class LockedCluster:
         return outcome
 
     def _plan_and_confirm(
-        self, request: PlanRequest, saved_plan: Plan | None, timeout: float, until: str
+        self, request: PlanRequest, saved_plan: Plan | None, timeout: float, until: str, has_started: bool
     ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
         """Build the plan and request confirmation.
 
@@ -172,7 +179,7 @@ class LockedCluster:
 
         callbacks, notify = self._callbacks, self._callbacks.on_message
         while True:
-            view, plan, files = self._plan_with_retries(request, saved_plan, timeout)
+            view, plan, files = self._plan_with_retries(request, saved_plan, timeout, has_started)
             check_own_node(plan, find_own_node(in_cluster=self.executor.api.connection.context == IN_CLUSTER))
             if self._settings.rehearsal is not None:
                 require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, notify=notify)
@@ -194,7 +201,7 @@ class LockedCluster:
             if (
                 not timeout
                 or plan.refusals
-                or self._plan_with_retries(request, saved_plan, timeout)[1].digest == plan.digest
+                or self._plan_with_retries(request, saved_plan, timeout, has_started)[1].digest == plan.digest
             ):
                 return view, plan, control, helper_nodes(plan, view, files) if is_probed and not plan.refusals else []
             notify("the cluster changed while waiting for confirmation, so the plan is being rebuilt")
@@ -212,7 +219,7 @@ class LockedCluster:
         return view
 
     def _plan_with_retries(
-        self, request: PlanRequest, saved_plan: Plan | None, timeout: float
+        self, request: PlanRequest, saved_plan: Plan | None, timeout: float, has_started: bool
     ) -> tuple[ClusterView, Plan, FileInspector]:
         deadline, has_notified = self.executor.now() + timeout, False
         while True:
@@ -222,7 +229,8 @@ class LockedCluster:
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
                 view = with_backups(view, self.lock.runs)
-                plan = replan(request, saved_plan, view, files, self.executor.installation.uid)
+                uid, pace = self.executor.installation.uid, self._settings.pace
+                plan = replan(request, saved_plan, view, files, uid, pace=pace, has_started=has_started)
                 if all(check.id != "LAST-COPY" for check in plan.refusals):
                     break
             new = view.node(plan.new.node) if timeout and plan.new is not None else None

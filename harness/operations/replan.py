@@ -7,12 +7,14 @@ from pathlib import Path
 
 from harness.cluster import ClusterView
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
+from harness.operations._start_checks import add_start_checks
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import check_not_stale
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import FileInspector, PlanRequest, build_reference_plan
 from harness.rehearsal import receipt
+from harness.runner import Pace
 from harness.runner.runner import procedure_option
 from harness.util.bounded_read import MIB, read_bounded
 from harness.util.terminal_text import decode_lenient
@@ -28,12 +30,16 @@ def replan(
     uid: str = "",
     *,
     in_lab: bool = False,
+    pace: Pace = Pace(),  # noqa: B008
+    has_started: bool = False,
 ) -> Plan:
     """Build the plan for the cluster's current state, or return ``saved_plan`` if that still matches the cluster.
 
     Raise :class:`PlanStale` if the cluster has changed since the plan was saved, or is a different cluster. The cluster
     is identified by its servers and by ``uid``, the UID of its kube-system namespace. With ``in_lab``, a lab that
     resembles the cluster is also accepted.
+
+    A user's plan is also forecast and simulated. See :func:`add_start_checks` for ``pace`` and ``has_started``.
     """
     if saved_plan is not None:
         mismatch = (
@@ -68,7 +74,7 @@ def replan(
             todo="create a new plan: "
             f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.procedure)}",
         )
-    return plan
+    return add_start_checks(request, plan, view, inspect_files, pace=pace, has_started=has_started)
 
 
 def read_receipt_file(path: Path) -> str:

@@ -122,15 +122,7 @@ class Plan:
 
     def forecast(self, view: ClusterView) -> tuple[StepForecast, ...]:
         """Return the fault tolerance of nb and sb during and after every step, starting from ``view``."""
-        rows = []
-        current = Forecast.from_view(view)
-        for step in self.steps:
-            impact = step.impact(current)
-            during = {db.value: impact.during.standing(db).margin for db in DATABASES}
-            after = {db.value: impact.after.standing(db).margin for db in DATABASES}
-            rows.append(StepForecast(step, during, after))
-            current = impact.after
-        return tuple(rows)
+        return forecast_steps(self.steps, Forecast.from_view(view))
 
     def lowest_tolerance(self, view: ClusterView) -> dict[str, int]:
         """Return the lowest forecast fault tolerance of each database, including its current tolerance."""
@@ -222,6 +214,18 @@ class StepForecast:
     step: Step
     during: Mapping[str, int]
     after: Mapping[str, int]
+
+
+def forecast_steps(steps: Sequence[Step], start: Forecast) -> tuple[StepForecast, ...]:
+    """Return the fault tolerance of nb and sb during and after each of ``steps``, starting from ``start``."""
+    rows, current = [], start
+    for step in steps:
+        impact = step.impact(current)
+        during = {db.value: impact.during.standing(db).margin for db in DATABASES}
+        after = {db.value: impact.after.standing(db).margin for db in DATABASES}
+        rows.append(StepForecast(step, during, after))
+        current = impact.after
+    return tuple(rows)
 
 
 def find_write_clients(view: ClusterView) -> tuple[Workload, ...]:

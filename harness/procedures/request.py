@@ -17,6 +17,7 @@ from harness.errors import BadInput, Refused
 from harness.procedures import careless, documented
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
 from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.planning._step_checks import STALL
 from harness.procedures.planning.python_preflight import generate_plan, recheck_stored_plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.planning.validation import MENDED
@@ -116,6 +117,7 @@ class PlanRequest:
         spare = plan.new.node if plan.verb == PlanVerb.REPLACE and plan.new is not None else ""
         stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps)
         stall |= plan.verb == PlanVerb.REPAIR and any(check.id == "Q-ROLL" for check in plan.checks)
+        stall |= any(check.id == STALL for check in plan.checks)
         batch_sizes = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
         gone = next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
         if plan.verb == PlanVerb.RECOVER and all(isinstance(step, SetAside) for step in plan.steps):

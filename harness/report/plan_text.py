@@ -6,10 +6,19 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from harness.cluster import DATABASES, preflight
+from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
-from harness.procedures.steps import CONTROLLER, PlanPhase, SetEnv, Step
+from harness.procedures.steps import (
+    CONTROLLER,
+    PauseRollout,
+    PlanPhase,
+    RestartRollout,
+    ResumeRollout,
+    RolloutStatus,
+    SetEnv,
+    Step,
+)
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
 from harness.report._cluster_identity import ClusterIdentity
 from harness.report.text import align_columns, describe_checks
@@ -238,11 +247,7 @@ def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
             PlanPhase.CLEAN_UP: len(steps),
         }
         return tuple(next(phase for phase, end in ends.items() if number < end) for number in range(len(steps)))
-    roll_steps = [
-        index
-        for index, step in enumerate(steps)
-        if step.phase is PlanPhase.ROLL or getattr(step, "restarts_members", False)
-    ]
+    roll_steps = _find_roll_steps(steps)
     kick_steps = [number for number, step in enumerate(steps) if step.phase is PlanPhase.KICK]
     rolls_before_kick = [number for number in roll_steps if not kick_steps or number < kick_steps[0]]
     end_of_kicks = kick_steps[-1] + 1 if kick_steps else 0
@@ -256,3 +261,21 @@ def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
         (PlanPhase.CLEAN_UP, len(steps)),
     ]
     return tuple(next(phase for phase, end in phase_ends if number < end) for number in range(len(steps)))
+
+
+def _find_roll_steps(steps: Sequence[Step]) -> list[int]:
+    """Return the indexes of the steps that replace an ovn-central pod, start an unpaused rollout or wait for it."""
+    indexes, is_paused, is_rolling = [], False, False
+    for index, step in enumerate(steps):
+        if step.phase is PlanPhase.ROLL:
+            indexes.append(index)
+        elif getattr(step, "workload", "") != CENTRAL:
+            continue
+        elif isinstance(step, PauseRollout | ResumeRollout):
+            is_paused, is_rolling = isinstance(step, PauseRollout), False
+        elif isinstance(step, SetEnv | RestartRollout) and not is_paused:
+            indexes.append(index)
+            is_rolling = True
+        elif isinstance(step, RolloutStatus) and is_rolling:
+            indexes.append(index)
+    return indexes

@@ -95,7 +95,9 @@ def _apply(
         print_message(f"on: {description}; the lab is temporary, so no confirmation is needed")
         with labs.open_lab(source, spec) as executor:
             try:
-                current_plan = replan(request, plan, executor.view(), executor.files, in_lab=True)
+                current_plan = replan(
+                    request, plan, executor.view(), executor.files, in_lab=True, pace=parsed_options.pace
+                )
             except PlanStale as stale:
                 if source.unnamed:
                     stale.todo = (

@@ -29,6 +29,7 @@ from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input as between
 from harness.procedures.diagnosis.conditions import storage
 from harness.procedures.plan import Plan
+from harness.procedures.planning._step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
 from harness.rehearsal import receipt
 from harness.rehearsal.durations import estimate_durations, format_minutes
@@ -110,7 +111,9 @@ def _check(
         )
         checks += [Check("PLAN", OK, f"{len(current_plan.steps)} steps{duration}{tolerance}")]
     checks += (
-        [result for result in current_plan.checks if result.verdict != OK] if isinstance(current_plan, Plan) else []
+        [result for result in current_plan.checks if result.verdict != OK or result.id == SIMULATION]
+        if isinstance(current_plan, Plan)
+        else []
     )
     rehearsal_summary = "not rehearsed"
     if rehearsal is not None and isinstance(current_plan, Plan):
@@ -121,6 +124,8 @@ def _check(
     caveat = " if every server's storage is healthy" if storage.detect_unqueried_storage.detect(snapshot.view) else ""
     if between.detect_unrecognized_input.detect(snapshot.view):
         caveat += f"{' and' * bool(caveat)} if the unrecognized input line is harmless"
+    if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
+        caveat += f"{' and' * bool(caveat)} if the steps are safe (they were not simulated)"
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"
     ids = {
         db: server[1].cluster_id[:8]

@@ -23,6 +23,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply as operate
+from harness.operations._start_checks import add_start_checks
 from harness.operations.apply import check_release
 from harness.operations.execution import create_run_record
 from harness.procedures.plan import Plan, compute_safe_points
@@ -32,6 +33,7 @@ from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, transfer_leadership
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import assign_phases
+from harness.report.text import check_lines
 from harness.report.wording import execution_node, format_margin, short_subject
 from harness.runner import Runner
 from harness.util.quoting import clean
@@ -107,9 +109,14 @@ class _Walkthrough:
             print_message(f"nothing to do: {done.seen}")
             return
         check_release(plan, view)
+        has_started = self.locked is not None and self.locked.has_unfinished_run(self.request)
+        known_checks = plan.checks
+        plan = add_start_checks(self.request, plan, view, files, pace=options.pace, has_started=has_started)
         if plan.refusals:
             first = plan.refusals[0]
             raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)
+        for line in check_lines([check for check in plan.checks if check not in known_checks]):
+            print_message(line)
         with self._record_progress(plan, view, options) as note:
             for number, step in enumerate(plan.steps, 1):
                 note(number, step)

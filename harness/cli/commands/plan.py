@@ -18,6 +18,7 @@ from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode
+from harness.operations._start_checks import add_start_checks
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.remedies import build_plan_with_remedies
@@ -74,6 +75,7 @@ def _plan(
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
     snapshot = take_snapshot(source)
     new_plan = _create_plan(request, snapshot, source)
+    new_plan = add_start_checks(request, new_plan, snapshot.view, (snapshot.files or {}).get)
     if source.lab_description:
         new_plan = replace_fields(new_plan, lab=source.spec().versions)
     else:

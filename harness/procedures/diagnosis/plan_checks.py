@@ -55,12 +55,13 @@ def check_raft_health(view: ClusterView, ignore: Iterable[str] = ()) -> list[Che
         checks += leader or [
             Check("LEADER", OK, f"{name} has one leader, which has committed an entry in its current term")
         ]
-        led = view.leader(database) is not None
+        if view.leader(database) is None:
+            continue  # The other checks need the leader's status.
         ghosts = zip(health.duplicate_problems(view, database), health.duplicate_hosts(view, database), strict=True)
-        checks += [
-            _unhealthy_refusal("GHOST", problem, (host,), name) for problem, host in (ghosts if led else ())
-        ] or [Check("GHOST", OK, f"{name} has one server at each address")]
-        others = list(_check_members_alive(view, database, skipped)) if led else []
+        checks += [_unhealthy_refusal("GHOST", problem, (host,), name) for problem, host in ghosts] or [
+            Check("GHOST", OK, f"{name} has one server at each address")
+        ]
+        others = list(_check_members_alive(view, database, skipped))
         checks += others or [Check("ALIVE", OK, f"{name}: every member responds and is caught up")]
     return checks
 
@@ -176,7 +177,7 @@ def check_drift(view: ClusterView) -> list[Check]:
             )
         ]
     if not view.knows(Fact.NODE_IPS):
-        return [Check("DRIFT", OK, "skipped, because NODE_IPS is unknown")]
+        return []
     listed = set(view.node_ips)
     differences = []
     for database in DATABASES:

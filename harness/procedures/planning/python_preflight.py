@@ -2,22 +2,35 @@
 
 The reference plan is the plan of ovnswap's own (guarded) procedure for the same request. Its checks of the cluster's
 state also apply to the user's plan. The checks that depend on the order of the steps are run again on the user's
-steps.
+steps. Before a plan starts, :mod:`harness.operations` also forecasts its rollouts and simulates it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView
-from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.forecast import Forecast
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.membership import PlanOptions
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, forecast_steps
+from harness.procedures.planning._step_checks import FILES_KEPT, applies_to_other_steps, find_permanent_refusals
 from harness.procedures.planning.validation import check_quorum_forecast, check_reserved_label
 from harness.procedures.python_procedure import ProcedureError, PythonProcedure
-from harness.procedures.steps import AwaitInOrder, Kick, Remove, SetEnv
+from harness.procedures.steps import (
+    AwaitInOrder,
+    CheckDirectory,
+    ClearFiles,
+    Kick,
+    Remove,
+    RemoveDirectory,
+    RemoveFile,
+    RollNextPod,
+    SetEnv,
+)
 
 DECLINED_CHECK_ID = "PROCEDURE"
 """The ID of the check that blocks a plan because the procedure itself declined the request."""
@@ -27,7 +40,8 @@ def generate_plan(
     procedure: PythonProcedure, reference: Plan, view: ClusterView, nodes: tuple[str, ...], options: PlanOptions
 ) -> Plan:
     """Return the plan of ``procedure`` with all preflight checks. Raise :class:`ProcedureError` if it is broken."""
-    empty = replace(reference, procedure=str(procedure), steps=(), order="", notes=())
+    cluster_checks = tuple(filter(applies_to_other_steps, reference.checks))
+    empty = replace(reference, procedure=str(procedure), steps=(), order="", notes=(), checks=cluster_checks)
     try:
         plan = procedure.call(reference.verb, view, nodes, options)
     except ProcedureError:
@@ -38,7 +52,7 @@ def generate_plan(
         declined = Check(
             DECLINED_CHECK_ID, REFUSED, f"{procedure}: {error.seen}", error.why, error.todo or "fix the procedure"
         )
-        return replace(empty, checks=(*reference.checks, declined))
+        return replace(empty, checks=(*cluster_checks, declined))
     with procedure.report_validation_errors():
         if (plan.verb, plan.old, plan.new) != (reference.verb, reference.old, reference.new):
             raise BadInput(f"it describes {_describe_plan(plan)}, but the request is {_describe_plan(reference)}")
@@ -59,13 +73,17 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
     kicks = [index for index, step in enumerate(plan.steps) if isinstance(step, Kick | Remove)]
     kicks_first = bool(kicks) and (not updates or kicks[0] < min(updates))
     step_checks = [*check_reserved_label(view, plan)]
-    for addresses in updates.values():
-        step_checks += plan_checks.check_first_address(view, addresses) if addresses != view.node_ips else []
+    for index, addresses in updates.items():
+        joined = {step.newcomer for step in plan.steps[:index] if isinstance(step, RollNextPod)}
+        if addresses != view.node_ips and joined.isdisjoint(addresses[:1]):
+            step_checks += plan_checks.check_first_address(view, addresses)
     step_checks += plan_checks.check_version(view, kicks_first)
     if not reference.refusals:
-        step_checks += check_quorum_forecast(plan.forecast(view))
+        # Omit the restarts that Kubernetes performs, so that a rehearsal can run the plan and show their effect.
+        membership = replace(Forecast.from_view(view), rollout=None)
+        step_checks += check_quorum_forecast(forecast_steps(plan.steps, membership))
     checks: dict[tuple[str, str, str], Check] = {}
-    for check in (*reference.checks, *(check for check in step_checks if check.verdict != OK), *plan.checks):
+    for check in (*_inherit_checks(reference, plan), *step_checks, *_inherit_checks(plan, plan)):
         checks.setdefault((check.id, check.verdict, check.seen), check)
     blocking = {check.id for check in checks.values() if check.verdict == REFUSED}
     return replace(
@@ -73,17 +91,36 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
     )
 
 
+def _inherit_checks(source: Plan, plan: Plan) -> Iterator[Check]:
+    """Yield the checks of ``source`` that are valid for the steps of ``plan``.
+
+    This also filters the checks that a procedure returns, because it has usually copied them from a guarded plan.
+    """
+    for check in filter(applies_to_other_steps, source.checks):
+        if (check.id, check.verdict) == ("FILES", WARN) and plan.new and not _clears_files(plan, plan.new.node):
+            seen = f"{plan.new.node} has old database files, and no step removes them"
+            yield Check(FILES_KEPT, WARN, seen, check.why, "add a ClearFiles step before the node is labeled")
+        else:
+            yield check
+
+
+def _clears_files(plan: Plan, node: str) -> bool:
+    clearing_steps = (ClearFiles, CheckDirectory, RemoveDirectory, RemoveFile)
+    return any(isinstance(step, clearing_steps) and step.node == node for step in plan.steps)
+
+
 def recheck_stored_plan(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
     """Return a stored plan with up-to-date preflight checks, without calling its procedure.
 
     A plan that was blocked when it was saved stays blocked, because the procedure's own checks cannot be repeated.
+    The forecast and the simulation are exceptions, because they need only the steps.
     """
-    return add_preflight_checks(replace(plan, checks=plan.refusals), reference, view)
+    return add_preflight_checks(replace(plan, checks=find_permanent_refusals(plan)), reference, view)
 
 
 def check_not_stale(plan: Plan, reference: Plan, view: ClusterView) -> None:
     """Raise :class:`PlanStale` if a stored plan assumes other members than the cluster has now."""
-    if plan.refusals or reference.refusals:
+    if find_permanent_refusals(plan) or reference.refusals:
         return  # The refusal is the more useful error.
     todo = f"generate the plan again with {plan.procedure}"
     planned, expected = _find_final_node_ips(plan, view), _find_final_node_ips(reference, view)

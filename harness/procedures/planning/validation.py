@@ -14,14 +14,14 @@ from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
-from harness.procedures.steps import ClearFiles, Label, Unlabel
+from harness.procedures.steps import ClearFiles, KeepPodForLast, Label, Unlabel
 from harness.util.quoting import word
 
-MENDED, NO_ORDER = "MENDED", "NO-ORDER"
+MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
 """Check IDs.
 
 ``MENDED`` warns that the plan also reconciles an earlier, incomplete change. ``NO-ORDER`` means that no sequence of
-commands reaches the requested membership.
+commands reaches the requested membership. ``Q-PLAN`` is the quorum forecast of the plan's steps.
 """
 
 
@@ -129,14 +129,14 @@ def _suggest_node_deletion(view: ClusterView, old: Target, new: Target | None) -
     return placement.replace_advice(view, old.node, new.node)
 
 
-def check_quorum_forecast(rows: Iterable[StepForecast]) -> list[Check]:
+def check_quorum_forecast(rows: Iterable[StepForecast], *, accept_stall: bool = False) -> list[Check]:
     """Return a Q-PLAN refusal for the first step that would lose quorum, or an empty list.
 
     Restarting a pod in a two-member cluster loses quorum temporarily, which is allowed with ``--accept-stall``. A step
     that ends without quorum is always refused.
     """
     rows = tuple(rows)
-    accepted = any(getattr(row.step, "accept_stall", False) for row in rows)
+    accepted = accept_stall or any(getattr(row.step, "accept_stall", False) for row in rows)
     for number, row in enumerate(rows, 1):
         for database in (db.value for db in DATABASES):
             if row.after[database] < 0 or (row.during[database] < 0 and not accepted):
@@ -145,6 +145,6 @@ def check_quorum_forecast(rows: Iterable[StepForecast]) -> list[Check]:
                 version_advice = (
                     "this step restarts pods only before Kubernetes 1.22; specify your version with --kubernetes"
                 )
-                todo = version_advice if getattr(row.step, "restarts", False) else ""
-                return [Check("Q-PLAN", REFUSED, seen, why, todo, databases=(database,))]
+                todo = version_advice if isinstance(row.step, KeepPodForLast) else ""
+                return [Check(QUORUM_FORECAST, REFUSED, seen, why, todo, databases=(database,))]
     return []

@@ -13,9 +13,11 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import DATABASES, ClusterView, Fact, Pod, Workload, health, rollout_order
+from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.names import MONITOR
 from harness.errors import StepFailed
 from harness.executor import Executor
+from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import Goal, Step, optional_field
 from harness.procedures.steps.command_comments import CommentKind, with_comment
@@ -129,6 +131,9 @@ class RestartOutdated(Goal):
                 executor.delete_pod(pod.name)
             condition = f"{self.workload} on {', '.join(str(pod.node) for pod in batch)} to be Ready again"
             executor.wait(lambda: self._are_replaced(executor, batch, workload.app), self.deadline, condition)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return rollout_forecast.forecast_outdated_restart(forecast, self.workload, self.at_once)
 
     def _wait_for_rollout(self, executor: Executor) -> None:
         """Wait while the rollout makes progress and all nodes are up.

@@ -14,6 +14,7 @@ from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import kubectl_ko
 from harness.procedures.steps.base import PlanPhase, Problem, Removal, ResourceAccess, Step
 from harness.procedures.steps.command_lines import placeholder, run_via_plugin
@@ -191,6 +192,9 @@ class Label(Step):
     def after(self, view: ClusterView) -> ClusterView:
         return with_scheduled_pods(with_label(view, self.node, self.key, self.value))
 
+    def impact(self, forecast: Forecast) -> Impact:
+        return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=True)
+
 
 @dataclass(frozen=True)
 class Unlabel(Step):
@@ -226,6 +230,9 @@ class Unlabel(Step):
 
     def after(self, view: ClusterView) -> ClusterView:
         return with_label(view, self.node, self.key, None)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=False)
 
 
 @dataclass(frozen=True)
@@ -273,12 +280,15 @@ class Scale(Step):
             with_central_pods(with_workload(view, replace(central, replicas=self.replicas)), pods)
         )
 
+    def impact(self, forecast: Forecast) -> Impact:
+        return rollout_forecast.forecast_scale(forecast, self.workload, self.replicas)
+
 
 @dataclass(frozen=True)
 class SetEnv(Step):
     """Run ``kubectl set env``, which starts a rollout unless the workload is paused or uses the OnDelete strategy.
 
-    ``restarts_members`` means that the rollout restarts the ovn-central pods one at a time.
+    ``restarts_members`` has no effect. It is stored only because it is part of the digest of saved plans.
     """
 
     kind: str
@@ -334,19 +344,14 @@ class SetEnv(Step):
         return frozenset({"paused", "minReadySeconds", "labels"}), written | {"raft nb", "raft sb"}
 
     def impact(self, forecast: Forecast) -> Impact:
-        if not self.restarts_members:
-            return Impact(forecast, forecast)
-        after = forecast
-        for address in self.addresses:
-            after = after.with_member_added(address)
-        return Impact(forecast.worst_restart(), after)
+        return rollout_forecast.forecast_set_env(forecast, self.workload, self.variable, self.value)
 
 
 @dataclass(frozen=True)
 class RolloutStatus(Step):
     """Run ``kubectl rollout status``, which waits for the pods but does not check Raft.
 
-    ``restarts_members`` means that the ovn-central pods restart one at a time during the wait.
+    ``restarts_members`` has no effect. It is stored only because it is part of the digest of saved plans.
     """
 
     kind: str
@@ -376,7 +381,7 @@ class RolloutStatus(Step):
         return Reply(0, executor.wait(poll_rollout, timeout, f"the rollout of {self.workload}"))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.worst_restart() if self.restarts_members else forecast, forecast)
+        return rollout_forecast.forecast_rollout_wait(forecast, self.workload)
 
 
 @dataclass(frozen=True)
@@ -396,6 +401,9 @@ class DeletePods(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return Reply(0, "\n".join(f'pod "{name}" deleted' for name in executor.delete_pods(self.app)))
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return rollout_forecast.forecast_pod_deletion(forecast, self.app)
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
+from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import Removal, Step
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
@@ -187,7 +188,10 @@ class RemoveFile(Step):
 
 @dataclass(frozen=True)
 class RestartRollout(Step):
-    """Run ``kubectl rollout restart``, which replaces every pod, as many at a time as the strategy allows."""
+    """Run ``kubectl rollout restart``, which replaces every pod, as many at a time as the strategy allows.
+
+    ``restarts_members`` has no effect. It is stored only because it is part of the digest of saved plans.
+    """
 
     kind: str
     workload: str
@@ -202,7 +206,7 @@ class RestartRollout(Step):
         require_node_commands(executor).restart_rollout(self.kind, self.workload)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.worst_restart() if self.restarts_members else forecast, forecast)
+        return rollout_forecast.forecast_new_template(forecast, self.workload)
 
 
 @dataclass(frozen=True)

@@ -32,6 +32,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.placement import is_reserved
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
+from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale, SetEnv
@@ -139,6 +140,9 @@ class PauseRollout(Step):
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.pause(self.workload)
 
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast, rollout_forecast.update_rollout(forecast, self.workload, paused=True))
+
 
 def pause_rollout(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
     """Pause a running rollout. If that fails or is interrupted, raise :class:`StepFailed` with the manual command."""
@@ -186,6 +190,11 @@ class ResumeRollout(Step):
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.resume(self.workload)
 
+    def impact(self, forecast: Forecast) -> Impact:
+        # The precondition ensures that no outdated pod is left to restart.
+        after = rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
+        return Impact(forecast, after)
+
 
 @dataclass(frozen=True)
 class KeepPodForLast(Step):
@@ -195,8 +204,9 @@ class KeepPodForLast(Step):
     Ready for longer until this pod has been Ready the longest. They restart one at a time, and all servers must be
     healthy in between. If the version is unknown, do both.
 
-    ``restarts`` is true if the step restarts members, which the quorum forecast must account for. ``apart`` holds the
-    addresses of the old and the new node if they must not lead one database each (see :class:`KeepTogether`).
+    ``apart`` holds the addresses of the old and the new node if they must not lead one database each (see
+    :class:`KeepTogether`). ``restarts`` has no effect. It is stored only because it is part of the digest of saved
+    plans.
     """
 
     node: str
@@ -280,7 +290,8 @@ class KeepPodForLast(Step):
             restart_member_pod(executor, older[0], self.deadline, self.apart)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast.worst_restart() if self.restarts else forecast, forecast)
+        restarts_pods = forecast.rollout is not None and not forecast.rollout.has_deletion_cost
+        return Impact(forecast.worst_restart() if restarts_pods else forecast, forecast)
 
 
 def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_hosts: tuple[str, ...] = ()) -> None:
@@ -629,7 +640,14 @@ class RollNextPod(Step):
             KeepTogether(*self.apart).tend(executor, view)
 
     def impact(self, forecast: Forecast) -> Impact:
-        if self.newcomer:  # A joining server counts toward the cluster size before it contributes to quorum.
+        impact = self._forecast_replacement(forecast)
+        after = rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
+        return Impact(impact.during, rollout_forecast.finish_rollout(after) if self.number == self.total else after)
+
+    def _forecast_replacement(self, forecast: Forecast) -> Impact:
+        """Forecast the replacement of one pod. The new node can join only if NODE_IPS lists it."""
+        if self.newcomer and (forecast.rollout is None or self.newcomer in forecast.rollout.node_ips):
+            # A joining server counts toward the cluster size before it contributes to quorum.
             joined = forecast.with_member_added(self.newcomer)
             return Impact(joined.with_host_down(self.newcomer), joined)
         if self.leaver and self.number == self.total:
@@ -716,6 +734,9 @@ class ScaleIn(Scale):
             if count > self.replicas
             else None
         )
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast, forecast)  # The precondition ensures that no live member loses its pod.
 
 
 @dataclass(frozen=True)

@@ -232,12 +232,12 @@ def test_api_error_propagates_from_step() -> None:
 def test_documented_steps_forecast_their_effect_on_failure_tolerance() -> None:
     three, two = (Forecast.from_view(healthy(n).view()) for n in (3, 2))
     assert Kick(Database.NB, "172.18.0.5").impact(three).after.nb.margin == 0
-    restart = SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER, restarts_members=True).impact(two)
+    restart = SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER[::-1]).impact(two)
     assert (restart.during.worst_margin, restart.after.worst_margin) == (-1, 0)
-    joins = SetEnv("Deployment", "ovn-central", "NODE_IPS", (*AFTER, "172.18.0.5"), restarts_members=True).impact(two)
+    joins = SetEnv("Deployment", "ovn-central", "NODE_IPS", (*AFTER, "172.18.0.5")).impact(two)
     assert (joins.during.worst_margin, joins.after.worst_margin) == (-1, 1)
     assert SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", AFTER).impact(two).during == two
-    assert RolloutStatus("Deployment", "ovn-central", restarts_members=True).impact(two).during.worst_margin == -1
+    assert RolloutStatus("Deployment", "ovn-central").impact(restart.after).during.worst_margin == -1
     assert RolloutStatus("Deployment", "ovn-central").impact(two).during == two, (
         "no member restarts if every pod is up to date"
     )

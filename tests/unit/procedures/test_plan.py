@@ -170,7 +170,7 @@ def test_forecast_tracks_each_database_per_step() -> None:
 
 
 def test_forecast_reports_lowest_tolerance_during_step() -> None:
-    steps = (SetEnv("Deployment", "ovn-central", "NODE_IPS", ("172.18.0.3", "172.18.0.4"), restarts_members=True),)
+    steps = (SetEnv("Deployment", "ovn-central", "NODE_IPS", ("172.18.0.4", "172.18.0.3")),)
     (row,) = Plan("documented", "remove", None, None, steps).forecast(healthy(2).view())
     assert (row.during["nb"], row.after["nb"]) == (-1, 0)
 

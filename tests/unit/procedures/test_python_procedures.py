@@ -139,8 +139,8 @@ def plan_json(*arguments: str, code: ExitCode = ExitCode.OK) -> dict:
     return json.loads(result.stdout)
 
 
-def save_plan(procedure: str, name: str = "plan.json") -> None:
-    assert ovnswap("plan", procedure, OLD, *SIM, "-f", name).exit_code == ExitCode.OK
+def save_plan(procedure: str, name: str = "plan.json", code: ExitCode = ExitCode.OK) -> None:
+    assert ovnswap("plan", procedure, OLD, *SIM, "-f", name).exit_code == code
     forget_modules()
 
 
@@ -208,7 +208,7 @@ def test_exception_names_line_in_user_code() -> None:
     assert f"procs/ours.py:{line}" in error_message(ovnswap("plan", "procs.ours:remove_raises", OLD, *SIM))
 
 
-@pytest.mark.parametrize("option", ["--accept-stall", "--from-kubernetes", "--procedure=guarded", "--verb=repair"])
+@pytest.mark.parametrize("option", ["--reconcile", "--from-kubernetes", "--procedure=guarded", "--verb=repair"])
 def test_plan_rejects_option_that_function_cannot_honor(option: str) -> None:
     assert ovnswap("plan", "procs.ours:remove", OLD, *SIM, option).exit_code == ExitCode.USAGE
 
@@ -336,7 +336,7 @@ def test_rehearse_fails_incomplete_python_procedure_even_if_it_claims_to_be_docu
     "options", [("--calm",), ("--runs", "1", "--jobs", "1", "--report", "out")], ids=["calm", "all"]
 )
 def test_rehearse_fails_plan_that_stops_and_refuses_to_continue(options: tuple[str, ...]) -> None:
-    save_plan("procs.ours:remove_nb_only")
+    save_plan("procs.ours:remove_nb_only", code=ExitCode.REFUSED)
     assert ovnswap("rehearse", "plan.json", *options).exit_code == ExitCode.FAILED
     assert not Path("out/receipt.json").exists()
 
@@ -344,7 +344,7 @@ def test_rehearse_fails_plan_that_stops_and_refuses_to_continue(options: tuple[s
 @pytest.mark.slow
 @pytest.mark.parametrize("subject", ["procs.ours:remove_nb_only", "plan.json"])
 def test_gate_fails_missing_kick_and_prints_working_replay_command(subject: str) -> None:
-    save_plan("procs.ours:remove_nb_only")
+    save_plan("procs.ours:remove_nb_only", code=ExitCode.REFUSED)
     result = ovnswap("gate", subject, *FEW)
     assert result.exit_code == ExitCode.FAILED
     assert "ONE-DATABASE" in result.stdout
