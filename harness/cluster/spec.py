@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
+from harness.cluster._bundled_ovs import ovs_patch_release
 
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
@@ -20,7 +21,7 @@ header (the cluster ID and server ID) in a separate file.
 Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
 """
 
-TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5")
+TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs=ovs_patch_release("v1.16.2"))
 """The versions of a new installation in December 2026, used by ``lab``, ``gate`` and ``rehearse``."""
 
 

@@ -22,6 +22,8 @@ from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
+from harness.rehearsal._confirmation import Confirmations
+from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.determinism import DeterminismCheck
@@ -33,7 +35,7 @@ from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
+from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.tagged_text import keep_tags
@@ -425,7 +427,8 @@ def run_rehearsal(
     """Run the cases, repeat a sample to check determinism, and shrink the failures. ``stop`` can end any stage."""
     tally, sample, start = RehearsalTally(), determinism.RerunSample(), time.monotonic()
     stop.set_deadline(request.deadline(RUNS_END_FRACTION))
-    stopped = _run_cases(request, cases.limit(request.runs), tally, sample, stop, listener)
+    classifier = _Classifier(request.backend, stop)
+    stopped = _run_cases(request, cases.limit(request.runs), tally, sample, classifier, stop, listener)
     if not stopped and request.runs and request.runs < cases.total:
         stopped = f"--runs {request.runs}"
     repeated = DeterminismCheck()
@@ -435,9 +438,8 @@ def run_rehearsal(
         stop.set_deadline(request.deadline(SHRINKING_END_FRACTION) or time.monotonic() + SHRINK_SECONDS)
         with suppress(Halted), allow_interruption():  # If time runs out, the remaining failures are not shrunk.
             for failure in takewhile(lambda _: not stop(), tally.failures[:MAX_TRACED_FAILURES]):
-                failure.shortest_run = shrink.shrink(
-                    failure.shortest_run, runs=MAX_SHRINK_RUNS, should_stop=stop
-                ).summary
+                _shrink_failure(failure, classifier.controls, stop)
+                failure.ovs_bug = explain_ovs_bug(failure.shortest_run)
     return Rehearsal(
         case=request.case,
         digest=digest,
@@ -453,9 +455,19 @@ def run_rehearsal(
         backend=request.backend,
         schedules=request.schedules,
         pairs=request.pairs,
-        again=repeated,
+        again=classifier.confirmations.add_differences(repeated),
         changing=cases.mutating_steps,
     )
+
+
+def _shrink_failure(failure: FailureGroup, controls: Controls, stop: StopFlag) -> None:
+    """Replace the group's shortest run with a smaller case that fails in the same way and is not exempt."""
+    is_same_failure = shrink.same_failure_predicate(failure.shortest_run)
+
+    def still_counts(summary: RunSummary) -> bool:
+        return is_same_failure(summary) and not controls.attribution_reason(summary)
+
+    failure.shortest_run = shrink.shrink(failure.shortest_run, still_counts, MAX_SHRINK_RUNS, stop).summary
 
 
 def _estimate(request: RehearsalRequest, cases: RehearsalCases, survey_seconds: float) -> Estimate:
@@ -519,6 +531,7 @@ def _run_cases(
     cases: RehearsalCases,
     tally: RehearsalTally,
     sample: determinism.RerunSample,
+    classifier: _Classifier,
     stop: StopFlag,
     listener: ProgressListener,
 ) -> str:
@@ -527,7 +540,7 @@ def _run_cases(
     ``sample`` collects the runs to repeat for the determinism check. ``listener`` receives the progress, and a message
     once every selected fault type has been tried at every step.
     """
-    start, controls, first_round = time.monotonic(), Controls(), True
+    start, first_round = time.monotonic(), True
     killed, lost, late = "", list[str](), list[RunSummary]()
     with listener.track_runs(cases.total, cases.fault_step_combinations) as show:
 
@@ -547,7 +560,7 @@ def _run_cases(
 
         try:
             for summary in worker_pool.run(cases.cases, request.workers, request.backend, stop, request.pool, lost):
-                if (evaluated := _compare_with_controls(summary, controls, stop)) is not None:
+                if (evaluated := classifier.classify(summary)) is not None:
                     count(summary, evaluated)
                 else:
                     late.append(summary)
@@ -557,9 +570,9 @@ def _run_cases(
         stop.set_deadline(max(request.deadline(SHRINKING_END_FRACTION) or 0.0, time.monotonic() + MIN_CONTROL_SECONDS))
         uncompared = 0
         for summary in late:
-            evaluated = _compare_with_controls(summary, controls, stop)
+            evaluated = classifier.classify(summary)
             uncompared += evaluated is None
-            count(summary, evaluated or summary)
+            count(summary, evaluated or classifier.confirm(summary))
     reasons = []
     if tally.runs < cases.total:
         remaining = f"{cases.total - tally.runs} of {cases.total} runs"
@@ -575,18 +588,38 @@ def _run_cases(
     return keep_tags("; ".join(reasons), reasons[0]) if reasons else ""
 
 
-def _compare_with_controls(summary: RunSummary, controls: Controls, stop: StopFlag) -> RunSummary | None:
-    """Check whether a failed run's fault also breaks an idle cluster, and if so attribute the failure to the fault.
+class _Classifier:
+    """The checks that a failed run must pass before it counts against the procedure: control runs and a fresh run."""
 
-    Return the run's summary, which is unchanged if the run did not fail. Return None if the time or the limit on these
-    control runs is exhausted.
-    """
-    if not summary.has_failed:
-        return summary
-    if not stop() and controls.run_count < MAX_CONTROL_RUNS:
+    def __init__(self, backend: str, stop: StopFlag) -> None:
+        self.controls = Controls()
+        self.confirmations = Confirmations()
+        self._backend = backend
+        self._stop = stop
+
+    def classify(self, summary: RunSummary) -> RunSummary | None:
+        """Return the run's final summary, which is unchanged if the run did not fail.
+
+        Return None if the time or the limit on control runs is exhausted.
+        """
+        if not summary.has_failed:
+            return summary
+        if self._stop() or self.controls.run_count >= MAX_CONTROL_RUNS:
+            return None
         with suppress(Halted), allow_interruption():
-            return controls.attribute_failure(summary)
-    return None
+            evaluated = self.controls.attribute_failure(summary)
+            if not evaluated.has_failed or self._backend != "sim":  # Runs on real servers are never forked.
+                return evaluated
+            confirmed = self.confirmations.confirm(summary)
+            return summary if confirmed is summary else self.controls.attribute_failure(confirmed)
+        return None
+
+    def confirm(self, failed: RunSummary) -> RunSummary:
+        """Confirm a failure for which no control run was possible, if time remains."""
+        if self._backend == "sim" and not self._stop():
+            with suppress(Halted), allow_interruption():
+                return self.confirmations.confirm(failed)
+        return failed
 
 
 def _check_determinism(

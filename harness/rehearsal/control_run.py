@@ -10,6 +10,7 @@ one of these conditions:
 * The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
 * The fault wiped or reverted a disk during a recovery, and does the same damage after the recovery has finished.
 * The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
+  The procedure passes without that fault.
 * The only problem is that another operator paused the rollout, and no later step pauses or resumes it.
 * The only problem is that automation kicked a member while the procedure's kick was in progress.
 
@@ -78,7 +79,8 @@ class Controls:
         self.run_count = 0
         self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
         """For each (cluster spec, fault name), the control runs that failed and those that have not been run yet."""
-        self._late_fault_runs: dict[Case, RunSummary] = {}
+        self._procedure_runs: dict[Case, RunSummary] = {}
+        """The control runs that run the procedure, without the fault or with the fault after the last step."""
 
     def attribute_failure(self, summary: RunSummary) -> RunSummary:
         """Return ``summary``, or a copy with the verdict ``LAID`` if the fault, not the procedure, caused the failure.
@@ -98,7 +100,7 @@ class Controls:
         planned, context = case.hits[0], summary.moments[0]
         fault = fault_catalogue.get_fault(planned.trouble)
         if fault.hands is not None:
-            reason = _explain_operator_fault(summary)
+            reason = self._explain_operator_fault(summary)
             return "" if reason and self.has_unexplained_quorum_loss(summary) else reason
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
@@ -154,6 +156,18 @@ class Controls:
             for control_context, control in self._failed_control_runs(_idle_spec(summary.case, context), fault)
         )
 
+    def _explain_operator_fault(self, summary: RunSummary) -> str:
+        """Return why the procedure cannot prevent the failure that an operator or automation caused, or ""."""
+        fault = summary.case.hits[0].trouble
+        if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
+            return f"{fault} kicked a member during another kick, which the procedure cannot prevent"
+        if reason := explain_foreign_pause(summary):
+            return reason
+        # A late fault does not explain the failure of a procedure that also fails without it.
+        if _is_after_membership_change(summary) and not self._run_once(replace(summary.case, hits=())).has_failed:
+            return f"{fault} hit after the membership change and would do the same at any later time"
+        return ""
+
     def _fails_without_procedure(
         self, summary: RunSummary, context: FaultContext, spec: ClusterSpec, fault: str
     ) -> bool:
@@ -173,10 +187,12 @@ class Controls:
         """Return the result of ``case`` with its only fault moved to after the last step."""
         fault_free = replace(case, hits=())
         planned = replace(case.hits[0], step=len(_plan_steps(fault_free)), position=Position.AFTER)
-        late_case = replace(fault_free, hits=(planned,))
-        if late_case not in self._late_fault_runs:
-            self._late_fault_runs[late_case] = self._run(late_case)
-        return self._late_fault_runs[late_case]
+        return self._run_once(replace(fault_free, hits=(planned,)))
+
+    def _run_once(self, case: Case) -> RunSummary:
+        if case not in self._procedure_runs:
+            self._procedure_runs[case] = self._run(case)
+        return self._procedure_runs[case]
 
     def _failed_control_runs(self, spec: ClusterSpec, fault: str) -> Iterator[ControlRun]:
         combinations = product(
@@ -198,26 +214,19 @@ class Controls:
                 yield failed[-1]
 
 
-def _explain_operator_fault(summary: RunSummary) -> str:
-    """Return why the procedure cannot prevent the failure that an operator or automation caused, or "" if it can."""
-    case, planned, context = summary.case, summary.case.hits[0], summary.moments[0]
-    fault = fault_catalogue.get_fault(planned.trouble)
-    if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
-        return f"{planned.trouble} kicked a member during another kick, which the procedure cannot prevent"
-    if reason := explain_foreign_pause(summary):
-        return reason
-    steps = _plan_steps(replace(case, hits=()))
+def _is_after_membership_change(summary: RunSummary) -> bool:
+    """Return whether another operator or automation acted at a time when the procedure could no longer prevent it."""
+    planned = summary.case.hits[0]
+    operator_fault = fault_catalogue.get_fault(planned.trouble).hands
+    if operator_fault not in INDEPENDENT_INTERFERENCE:
+        return False
+    steps = _plan_steps(replace(summary.case, hits=()))
     # Another operator's pause is outside the procedure's control from its last resume step onwards.
-    if fault.hands is fault_catalogue.OperatorFault.HOLDS:
+    if operator_fault is fault_catalogue.OperatorFault.HOLDS:
         step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
     else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
         step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
-    is_late = (
-        context.is_after_last_step or planned.step > max(step_numbers, default=len(steps))
-    ) and fault.hands in INDEPENDENT_INTERFERENCE
-    return (
-        f"{planned.trouble} hit after the membership change and would do the same at any later time" if is_late else ""
-    )
+    return summary.moments[0].is_after_last_step or planned.step > max(step_numbers, default=len(steps))
 
 
 def explain_foreign_pause(summary: RunSummary) -> str:

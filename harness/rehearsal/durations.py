@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, Fact, Versions, health
-from harness.cluster.kube_ovn_releases import ovs_release
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, OvnswapError
@@ -126,7 +126,7 @@ def _matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     timers = {status.election_timer for database in DATABASES for _, status in view.statuses(database)}
     versions = view.versions
     kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
-    ovs = versions.ovs or ovs_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
+    ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
     spec = ClusterSpec(
         members=len(members),
         spares=len(new_targets),

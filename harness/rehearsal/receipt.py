@@ -122,6 +122,7 @@ def build_receipt(
         "schedules": schedules,
         "again": determinism_data(determinism),
         "runs": tally.runs,
+        "exemptRuns": tally.exempt_runs,
         "runsThereAre": total,
         "coverage": {"cellsTried": len(tally.tried), "cells": fault_step_combinations},
         "partial": stopped or None,

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
+from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -36,7 +37,8 @@ class FailureGroup:
 
     ``words`` is their failure message without names and IDs. ``shortest_run`` is the run with the shortest event log,
     and ``fault_counts`` counts the runs by fault name. ``attribution_reason`` explains why the failure is attributed to
-    the fault. It is "" if the failure counts against the procedure.
+    the fault. It is "" if the failure counts against the procedure. ``ovs_bug`` describes the known OVS bug that caused
+    ``shortest_run`` to fail, if any.
     """
 
     verdict: Verdict
@@ -45,6 +47,7 @@ class FailureGroup:
     count: int = 0
     fault_counts: Counter[str] = field(default_factory=Counter)
     attribution_reason: str = ""
+    ovs_bug: str = ""
 
 
 class RehearsalTally:
@@ -56,7 +59,8 @@ class RehearsalTally:
         stalls: The longest nb and sb write stalls, with the same keys as ``by_fault``.
         tried: The (step number, fault name) combinations that were tested.
         by_invariant: The number of failed runs that violated each invariant.
-        worst: The worst value of each metric, such as the time without quorum.
+        worst: The worst value of each metric, such as the time without quorum. Exempt runs are left out.
+        passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
     """
 
     def __init__(self) -> None:
@@ -67,6 +71,7 @@ class RehearsalTally:
         self.tried: set[FaultStepCombination] = set()
         self.by_invariant: Counter[str] = Counter()
         self.worst: dict[str, WorstValue] = {}
+        self.passed_with_quorum_loss = 0
         self._failures: dict[tuple[str, str], FailureGroup] = {}
         self._attributed_failures: dict[tuple[str, str], FailureGroup] = {}
 
@@ -74,6 +79,11 @@ class RehearsalTally:
     def failed_runs(self) -> int:
         """Return the number of failed runs, excluding those whose fault also breaks an idle cluster."""
         return sum(group.count for group in self._failures.values())
+
+    @property
+    def exempt_runs(self) -> int:
+        """Return the number of failed runs that are attributed to their fault instead of the procedure."""
+        return self.verdicts[Verdict.LAID]
 
     @property
     def effective_runs(self) -> int:
@@ -98,16 +108,22 @@ class RehearsalTally:
         nb, sb = self.stalls.get(name, (0.0, 0.0))
         self.stalls[name] = max(nb, summary.stalls[0]), max(sb, summary.stalls[1])
         self.tried |= fault_step_combinations([summary.case])
-        metrics = {"stall": max(summary.stalls), "tolerance 0": summary.at_zero, "no quorum": summary.without}
-        for metric, seconds in metrics.items():
-            if metric not in self.worst or seconds > self.worst[metric].seconds:
-                self.worst[metric] = WorstValue(seconds, summary.case)
+        if summary.verdict is not Verdict.LAID:
+            self._update_worst(summary)
+        if summary.verdict in (Verdict.DONE, Verdict.REFUSED) and _has_lost_quorum(summary):
+            self.passed_with_quorum_loss += 1
         if summary.has_failed:
             self.by_invariant.update(violated_invariants(summary))
             self._add_failure(summary, name, normalize_reason(summary.reasons[0]), "", self._failures)
         elif summary.verdict is Verdict.LAID:
             explanation, first = summary.reasons[:2]
             self._add_failure(summary, name, normalize_reason(first), explanation, self._attributed_failures)
+
+    def _update_worst(self, summary: RunSummary) -> None:
+        metrics = {"stall": max(summary.stalls), "tolerance 0": summary.at_zero, "no quorum": summary.without}
+        for metric, seconds in metrics.items():
+            if metric not in self.worst or seconds > self.worst[metric].seconds:
+                self.worst[metric] = WorstValue(seconds, summary.case)
 
     @staticmethod
     def _add_failure(
@@ -119,6 +135,13 @@ class RehearsalTally:
         group.fault_counts[name] += 1
         if len(summary.story) < len(group.shortest_run.story):
             group.shortest_run = summary
+
+
+def _has_lost_quorum(summary: RunSummary) -> bool:
+    """Return whether a run with faults lost quorum. A recovery does not count, because it starts without quorum."""
+    if not summary.case.hits or summary.case.wanted.verb == PlanVerb.RECOVER:
+        return False
+    return summary.without > 0 or summary.ends_without_quorum
 
 
 def _sort_key(group: FailureGroup) -> tuple[int, str, str, str]:

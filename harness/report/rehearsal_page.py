@@ -45,6 +45,7 @@ def rehearsal_page(
         ("environment", rehearsal.where),
         ("seed", "none (default schedule)" if rehearsal.case.seed is None else str(rehearsal.case.seed)),
         ("runs", f"{tally.runs} of {rehearsal.total}"),
+        ("exempt runs", f"{tally.exempt_runs} (left out of the longest times)"),
         ("coverage", describe_coverage(tally, rehearsal.cells)),
     ]
     facts += [(f"longest {METRIC_NAMES[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
@@ -75,7 +76,7 @@ def rehearsal_page(
             ReportRun(
                 f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
                 (shown,),
-                f"{times} ({fault_counts})",
+                f"{times} ({fault_counts})" + (f"; OVS bug: {group.ovs_bug}" if group.ovs_bug else ""),
             )
         )
     if baseline is not None:

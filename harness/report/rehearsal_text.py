@@ -31,7 +31,7 @@ from harness.util.quoting import clean
 from harness.util.tagged_text import keep_tags
 
 DEFAULT_LAB = ClusterSpec(members=3, spares=1)
-"""The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit options that match it."""
+"""The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit sizes that match it."""
 MIN_RUNS_FOR_RATE = 20
 """The number of finished runs needed before their rate is used to estimate the remaining time."""
 VERDICT_NAMES = {verdict: verdict.value for verdict in Verdict} | {
@@ -90,17 +90,9 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--spares", str(spec.spares)] if spec.spares != DEFAULT_LAB.spares else []
     for fault, node in spec.begin:
         line += ["--initial-fault", f"{fault}@{node}"]
-    is_randomized = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
-    uses_current_releases = not (replay_arguments.cluster_files or case.hits or is_randomized)
-    # A fault-free run without version options uses other default versions than DEFAULT_LAB, so name every version in
-    # its replay command.
-    defaults = {} if uses_current_releases else DEFAULT_LAB.versions.options()
+    # The default releases depend on the other options, so always name every release.
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
-        line += (
-            [option, release]
-            if release != defaults.get(option) or option in replay_arguments.command_line.split()
-            else []
-        )
+        line += [option, release]
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
     line += ["--other-leader"] if case.moved else []
     if backend != "sim":
@@ -173,6 +165,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
         lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.words)}"]
         lines += [f"    {line}" for line in event_log_lines(failure.shortest_run)] if details else []
+        lines += [f"  OVS bug: {failure.ovs_bug}"] if failure.ovs_bug else []
         lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
         lines += (
             [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"] if details else []
@@ -330,9 +323,12 @@ def verdict_line(rehearsal: Rehearsal) -> str:
         tried = f"first round complete ({tried})"
     if _describe_gaps(rehearsal) and not tally.failed_runs:
         tried = f"incomplete: {tried}"
-    attributed = tally.verdicts[Verdict.LAID]
-    suffix = f"; in {attributed} of them, the fault also breaks a cluster without the procedure" if attributed else ""
-    return f"{head} {tried}, {tally.failed_runs or 'none'} failed{suffix}"
+    parts = [f"{head} {tried}, {tally.failed_runs or 'none'} failed"]
+    if tally.exempt_runs:
+        parts.append(f"{tally.exempt_runs} exempt, because the fault also breaks a cluster without the procedure")
+    if tally.passed_with_quorum_loss:
+        parts.append(f"the fault caused quorum loss in {format_count(tally.passed_with_quorum_loss, 'other run')}")
+    return "; ".join(parts)
 
 
 def fault_table(tally: RehearsalTally) -> Iterator[str]:
@@ -384,9 +380,10 @@ def event_log_lines(summary: RunSummary) -> Iterator[str]:
         elif message:
             yield keep_tags(f"{at:7.1f} s  {clean(message)}", message)
         previous_time = at
-    yield f"{'':9}  outcome: {VERDICT_NAMES[summary.verdict]}" + (
-        f": {clean(summary.reasons[0])}" if summary.reasons else ""
-    )
+    outcome = VERDICT_NAMES[summary.verdict] + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
+    if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
+        outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
+    yield f"{'':9}  outcome: {outcome}"
 
 
 def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
@@ -400,6 +397,8 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "where": rehearsal.where,
         "seed": rehearsal.case.seed,
         "runs": tally.runs,
+        "exemptRuns": tally.exempt_runs,
+        "passedWithQuorumLoss": tally.passed_with_quorum_loss,
         "singleFaults": 0 if rehearsal.pairs else rehearsal.total // rehearsal.schedules,
         "faultPlans": rehearsal.pairs + " pairs" if rehearsal.pairs else "single faults",
         "schedules": rehearsal.schedules,
@@ -434,6 +433,7 @@ def _failure_data(failure: FailureGroup, options: ReplayArguments) -> dict[str, 
         "what": failure.words,
         "count": failure.count,
         "faults": dict(failure.fault_counts),
+        "ovsBug": failure.ovs_bug or None,
         **summary_data(failure.shortest_run, options),
     }
 
@@ -446,6 +446,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "longestStallSeconds": dict(zip(("nb", "sb"), summary.stalls, strict=True)),
         "secondsToleratingNothing": summary.at_zero,
         "secondsWithoutMajority": summary.without,
+        "endsWithoutQuorum": summary.ends_without_quorum,
         "story": [{"at": at, "what": message} for at, message in summary.story],
         "replay": replay_command(summary.case, options),
         "replayOvsdb": replay_command(summary.case, options, "ovsdb"),

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import DATABASES, ClusterView, Versions
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
@@ -19,14 +20,14 @@ from harness.util.phrases import count_noun
 
 VERSION_PROFILES: tuple[Versions, ...] = (
     EXAMPLE_VERSIONS,
-    Versions(kubernetes=(1, 22), kube_ovn="v1.16.2", ovs="3.5"),
+    Versions(kubernetes=(1, 22), kube_ovn="v1.16.2", ovs=ovs_patch_release("v1.16.2")),
     Versions(kubernetes=(1, 27), kube_ovn="master", ovs="newest"),
-    Versions(kubernetes=(1, 20), kube_ovn="v1.15.9", ovs="3.5"),
-    Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs="3.1"),
+    Versions(kubernetes=(1, 20), kube_ovn="v1.15.9", ovs=ovs_patch_release("v1.15.9")),
+    Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs=ovs_patch_release("v1.15.24")),
 )
 """Combinations of Kubernetes, Kube-OVN and OVS versions that cover the relevant differences in behavior.
 
-Kubernetes is tested with and without pod-deletion-cost, and OVS with no, early and full pre-vote support. The Kube-OVN
+Kubernetes is tested with and without pod-deletion-cost, and OVS with and without pre-vote support. The Kube-OVN
 releases cover four ways of handling database files:
 
 - The release keeps no copy of a server's cluster ID and server ID.

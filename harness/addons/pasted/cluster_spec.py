@@ -21,6 +21,7 @@ from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.problem_tags import ProblemKind
@@ -299,7 +300,9 @@ def _resolve_versions(cluster: ParsedCluster, options: LabOverrides, assumptions
     }
     versions = replace(versions, **from_input)
     release = from_input.get("kube_ovn") or options.kube_ovn
-    bundled_ovs = ovs_release(versions.kube_ovn) if release and not options.ovs and not known["ovs"] else ""
+    bundled_ovs = ovs_patch_release(versions.kube_ovn) if release and not options.ovs and not known["ovs"] else ""
+    if bundled_ovs and options.kube_ovn and ovs_release(options.kube_ovn) == EXAMPLE_VERSIONS.ovs:
+        bundled_ovs = EXAMPLE_VERSIONS.ovs  # Released replay commands have --kube-ovn, but omit --ovs for this value.
     versions = replace(versions, ovs=bundled_ovs or versions.ovs)
     origin = f", the version in Kube-OVN {versions.kube_ovn}" if bundled_ovs else ""
     shown = ".".join(map(str, versions.kubernetes))

@@ -121,10 +121,10 @@ def lab(
         return
     with block_signals():
         from harness.cli.inputs import new_cluster as labs
+        from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
         from harness.cli.inputs.lab_spec import build_lab_spec
         from harness.cli.options.run import reconstruct_command
-        from harness.cluster.spec import TODAY
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
         raise BadInput(
@@ -148,15 +148,18 @@ def lab(
         print_message("note: kubectl not found; on Debian, install the package kubernetes-client")
     # Use current releases only if the user gave no seed and no cluster file. A seeded run keeps the original default
     # releases, so that the same seed reproduces the same run in later ovnswap versions.
-    if not (game_day or source.files) and source.options.seed is None:
-        source = replace(source, releases=TODAY)
+    uses_current_releases = not (game_day or source.files) and source.options.seed is None
+    if uses_current_releases:
+        source = with_current_releases(source)
+    else:
+        report_older_releases(source, "--game-day with a number" if game_day else "--seed")
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
     replay_command = shlex.split(reconstruct_command(context))
-    if source.releases is TODAY:
-        today = TODAY.options(ovs=source.backend == "sim").items()
+    if not source.files:
+        releases = source.releases.options(ovs=source.backend == "sim").items()
         replay_command += [
-            word for option, release in today if option not in replay_command for word in (option, release)
+            word for option, release in releases if option not in replay_command for word in (option, release)
         ]
     replay_command += ["--", *command] if command else []
     description = source.describe()

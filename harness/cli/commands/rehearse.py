@@ -16,6 +16,7 @@ from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.cli import rehearsal_output as rehearsing
 from harness.cli.help_text import ADVANCED_SECTION
+from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
 from harness.cli.inputs.lab_spec import build_lab_spec
@@ -39,19 +40,22 @@ from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_r
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
 from harness.operations.replan import rehearsal_advice
 from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
+from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
+from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report.rehearsal_text import event_log_lines, replay_command, summary_data
 from harness.util.signals import block_signals
@@ -329,10 +333,19 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
     ``text``), ``--seed``, ``--replay-schedule`` and ``--at``.
     """
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
-    if plan is not None:
-        return replace(source, releases=plan.lab or source.releases)
-    uses_original_releases = source.options.seed is not None or options.hits or options.tape_text or is_export(text)
-    return source if uses_original_releases else replace(source, releases=TODAY)
+    if plan is not None and plan.lab is not None:
+        return replace(source, releases=plan.lab)
+    causes = {
+        "a plan without recorded releases": plan is not None or is_export(text),
+        "--at": bool(options.hits),
+        "--replay-schedule": bool(options.tape_text),
+        "--seed": source.options.seed is not None,
+    }
+    for cause, applies in causes.items():
+        if applies:
+            report_older_releases(source, cause)
+            return source
+    return with_current_releases(source)
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE
@@ -383,6 +396,12 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
         )
         code = apply_min_coverage(results.exit_code, results.coverage_level, options.at_least)
     write(text, options.path)
+    if options.is_one_run and code is ExitCode.FAILED:
+
+        def run_script(other: Case) -> single_run.RunSummary:
+            return script.run(other, never).summary(other)
+
+        _report_ovs_bug(explain_ovs_bug(run_script(case), run_script))
     context.exit(code)
 
 
@@ -430,6 +449,11 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
         )
 
 
+def _report_ovs_bug(description: str) -> None:
+    if description:
+        print_message(f"note: a known OVS bug caused this failure: {description}")
+
+
 def _run_once(
     context: click.Context,
     case: Case,
@@ -461,10 +485,14 @@ def _run_once(
             f"note: this run never used the choice {summary.unused[0]}, so the schedule was recorded for a "
             "different run"
         )
+    summary = Controls().attribute_failure(summary)
+    ovs_bug = explain_ovs_bug(summary) if backend == "sim" else ""
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and path is None:
         del event_log[:-1]  # The events were already printed during the run, so print only the last line.
-    write(data.dump(summary_data(summary, replay_arguments)) if output_format == "json" else "\n".join(event_log), path)
+    fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}
+    write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
+    _report_ovs_bug(ovs_bug)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:

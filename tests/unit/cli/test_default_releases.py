@@ -15,9 +15,9 @@ import pytest
 from harness.cli.commands import gate
 from harness.errors import BadInput
 from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
-from tests.support.messages import mentions
+from tests.support.messages import labeled, mentions
 
-CURRENT_RELEASES = "Kubernetes 1.36, Kube-OVN v1.16.2, OVS 3.5"
+CURRENT_RELEASES = "Kubernetes 1.36, Kube-OVN v1.16.2, OVS 3.5.4"
 ORIGINAL_RELEASES = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
 REMOVE = ("rehearse", "remove", OLD_NODE)
 
@@ -28,6 +28,8 @@ REMOVE = ("rehearse", "remove", OLD_NODE)
         ("--calm", CURRENT_RELEASES),
         ("--calm --kubernetes 1.30", CURRENT_RELEASES.replace("1.36", "1.30")),
         ("--calm --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", ORIGINAL_RELEASES),
+        ("--calm --kube-ovn v1.14.20", "Kubernetes 1.36, Kube-OVN v1.14.20, OVS 3.3.5"),
+        ("--calm --kube-ovn v1.16.2 --seed 7", "Kubernetes 1.20, Kube-OVN v1.16.2, OVS 3.1"),
         ("--calm --seed 7", ORIGINAL_RELEASES),
         ("--at 2:after:crash@kube-ovn-control-plane", ORIGINAL_RELEASES),
         ("--tape 'tape/1; happy'", ORIGINAL_RELEASES),
@@ -38,6 +40,16 @@ def test_rehearsal_and_its_replay_command_use_same_software_versions(options: st
     assert releases in first.stderr
     again = ovnswap(*shlex.split(json.loads(first.stdout)["replay"])[1:], "-o", "json")
     assert releases in again.stderr
+
+
+def test_older_default_releases_are_reported_with_options_for_current_ones() -> None:
+    first = ovnswap(*REMOVE, "--calm", "--seed", "7", "-o", "json")
+    (note,) = labeled(first.stderr, "note")
+    assert "--seed" in note
+    current = ovnswap(*REMOVE, "--calm", "--seed", "7", *note[note.index("--kubernetes") :].split())
+    assert CURRENT_RELEASES in current.stderr
+    assert labeled(current.stderr, "note") == []
+    assert "--kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1" in json.loads(first.stdout)["replay"]
 
 
 def save_plan(path: Path, *options: str) -> str:
@@ -76,7 +88,7 @@ def test_gate_starts_with_current_kubernetes_version_unless_saved_plan_has_anoth
 ) -> None:
     first = []
     monkeypatch.setattr(
-        gate._GateInput, "run_gate", lambda _self, settings: first.append(settings.profiles[0]) or sys.exit()
+        gate._GateInput, "run_gate", lambda _self, settings, *_: first.append(settings.profiles[0]) or sys.exit()
     )
     for subject in ("guarded:remove", save_plan(tmp_path / "plan.md")):
         ovnswap("gate", subject)

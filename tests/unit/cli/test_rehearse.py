@@ -12,13 +12,16 @@ from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from harness.cli.rehearsal_output import LiveEvents
 from harness.errors import ExitCode
 from harness.rehearsal import determinism, receipt, worker_pool
+from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.search import single_faults
 from tests.support.cli import WITH_DEFAULT_SIGNALS, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.paths import ROOT
@@ -44,14 +47,16 @@ FAILING_REHEARSAL += ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs",
 
 @pytest.fixture(scope="module")
 def failing_report() -> str:
-    result = ovnswap(*FAILING_REHEARSAL)
+    """Return the report of a rehearsal that wipes a member while a rollout has stopped another member."""
+    hits = (PlannedFault.parse("11:during:wipe@kube-ovn-control-plane2"),)
+    with mock.patch.object(single_faults, "single_faults", lambda case, *_: [replace(case, hits=hits)]):
+        result = ovnswap(*FAILING_REHEARSAL)
     assert result.exit_code == 1
     return result.stdout
 
 
 def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     """The trace must be identical in another process with a different hash seed."""
-    assert "S15: " in failing_report
     trace, line = failure_traces(failing_report)[0]
     replayed = subprocess.run(
         [sys.executable, "-m", "harness.cli", *shlex.split(line)[1:]],

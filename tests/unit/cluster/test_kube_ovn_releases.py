@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fake_kube.profile import kube_ovn_profile
+from fake_raft import by_version
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips, ovs_release, plugin_waits
 
 RELEASES = ("v1.10.6", "v1.11.17", "v1.12.28", "v1.13.15", "v1.14.41", "v1.15.17", "v1.15.18", "v1.16.2", "v1.16.3")
@@ -32,3 +34,13 @@ def test_releases_that_allow_spaces_in_node_ips_match_simulated_start_script(rel
 
 def test_kubectl_ko_waits_for_leader_since_release_1_16() -> None:
     assert [plugin_waits(release) for release in ("v1.14.41", "v1.15.24", "v1.16.0", "")] == [False, False, True, False]
+
+
+@pytest.mark.parametrize(
+    ("release", "has_bug"),
+    [("v1.13.15", True), ("v1.14.20", True), ("v1.14.21", False), ("v1.15.0", False), ("v1.16.2", False)],
+)
+def test_simulated_ovs_has_pre_vote_bug_only_if_kube_ovn_release_has_it(release: str, has_bug: bool) -> None:
+    ovs = ovs_patch_release(release)
+    assert ovs.startswith(ovs_release(release))
+    assert by_version(ovs).drops_disruptive is not has_bug

@@ -60,6 +60,8 @@ class FakeControlRunner:
     def __call__(self, case: Case) -> RunSummary:
         self.requested.append(case)
         role, verdict, reasons = self._end
+        if not case.hits:
+            return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "d", 0.0)
         return summary(str(case.hits[0]), FaultContext(case.spec.members, role), verdict, reasons, case)
 
 
@@ -310,3 +312,9 @@ def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(hit:
 def test_summary_reports_whether_run_ended_without_quorum(members: int, ends_without_quorum: bool) -> None:
     run = single_run.run(idle_cluster_case(ClusterSpec(members=members), "node-loss", SECOND))
     assert run.ends_without_quorum is ends_without_quorum
+
+
+def test_late_fault_does_not_exempt_procedure_that_fails_without_it() -> None:
+    run = summary("30:after:foreign-pause", FaultContext(3, is_after_last_step=True))
+    assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
+    assert not Controls(lambda case: replace(run, case=case)).attribution_reason(run)

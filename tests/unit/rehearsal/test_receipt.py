@@ -28,7 +28,7 @@ OLD_NODE = "kube-ovn-control-plane3"
 REMOVE = ("rehearse", "remove", OLD_NODE)
 REQUEST = PlanRequest("guarded", "remove", OLD_NODE)
 RELEASE_OPTIONS = "--kubernetes 1.20 --kube-ovn v1.13.15"
-"""Replay commands name these releases, because a run without faults or a seed defaults to the current ones."""
+"""The options with which replay commands name the default releases of a ClusterSpec."""
 
 
 def summary(hit: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] = (), zero: float = 0.0) -> RunSummary:
@@ -90,9 +90,8 @@ def test_unwritable_report_directory_is_rejected_before_any_run(tmp_path: Path) 
 
 
 def test_failure_report_includes_replay_command_for_ovsdb() -> None:
-    result = ovnswap(
-        *REMOVE, "--faults", "wipe", "--runs", "3", "--jobs", "1", "-v", *RELEASE_OPTIONS.split(), "--ovs", "3.1"
-    )
+    unsafe = ("--procedure", "documented", "--pace", "60", "--faults", "lost-answer")
+    result = ovnswap(*REMOVE, *unsafe, "--runs", "2", "--jobs", "1", "-v", *RELEASE_OPTIONS.split(), "--ovs", "3.1")
     lines = result.stdout.splitlines()
     sim = next(line for line in lines if "  replay: " in line).partition("replay: ")[2]
     real = next(line for line in lines if "  ovsdb:  " in line).partition("ovsdb:  ")[2]
@@ -109,7 +108,7 @@ def test_ovsdb_replay_command_omits_simulator_options() -> None:
         f"5 {RELEASE_OPTIONS} --backend ovsdb --no-faults"
     )
     assert replay_command(case, ReplayArguments(f"remove {OLD_NODE}")).endswith(
-        "--members 5 --ovs 3.5 --seed 7 --no-faults"
+        f"--members 5 {RELEASE_OPTIONS} --ovs 3.5 --seed 7 --no-faults"
     )
 
 
@@ -117,7 +116,7 @@ def test_replay_command_of_fault_free_run_has_no_faults_option() -> None:
     """Without the option, the command would run the whole rehearsal instead of this one run."""
     case = Case(REQUEST, ClusterSpec(spares=1), seed=7, moved=True)
     assert replay_command(case, ReplayArguments(f"remove {OLD_NODE}")).endswith(
-        f"{OLD_NODE} --other-leader --seed 7 --no-faults"
+        f"{OLD_NODE} {RELEASE_OPTIONS} --ovs 3.1 --other-leader --seed 7 --no-faults"
     )
     assert replay_command(case, ReplayArguments(f"remove {OLD_NODE}"), "ovsdb").endswith(
         f"{RELEASE_OPTIONS} --other-leader --backend ovsdb --no-faults"

@@ -104,13 +104,16 @@ class OvsBug(NamedTuple):
     """A known OVS bug: its description (``words``), the commit that fixed it, and each branch's first fixed release.
 
     ``images`` is a range of Kube-OVN 1.x releases, as (minor, patch) pairs. Their images may report a fixed OVS
-    version although they lack the fix.
+    version although they lack the fix. ``introduced`` is the first OVS release with the bug. ``needs_manual_change`` is
+    false if the bug can also affect ovnswap's procedures and an idle cluster.
     """
 
     words: str
     commit: str
     fixed: tuple[tuple[int, int, int], ...]
     images: tuple[tuple[int, int], tuple[int, int]] = ((0, 0), (0, 0))
+    introduced: tuple[int, int, int] = (0, 0, 0)
+    needs_manual_change: bool = True
 
 
 OVS_BUGS = (
@@ -131,6 +134,14 @@ OVS_BUGS = (
         ((3, 3, 5), (3, 4, 3), (3, 5, 1), (3, 6, 0)),
         ((13, 4), (13, 7)),
     ),
+    OvsBug(
+        "a pre-vote can count as a real vote, so an outdated server can become leader and lose acknowledged writes",
+        "5f12cd410",
+        ((3, 3, 8), (3, 4, 5), (3, 5, 3), (3, 6, 2), (3, 7, 0)),
+        ((14, 15), (14, 20)),
+        introduced=(3, 3, 0),
+        needs_manual_change=False,
+    ),
 )
 """Known bugs from the history of ovsdb/raft.c. The fixed releases come from the tags that contain each commit.
 
@@ -146,6 +157,8 @@ def is_affected(release: tuple[int, int, int], fault: OvsBug, kube_ovn: str = ""
     If the fix was not backported to the branch of ``release``, the release is affected if its branch is older than the
     first branch that had the fix from the start.
     """
+    if release < fault.introduced:
+        return False
     branch = next((fixed for fixed in fault.fixed if fixed[:2] == release[:2]), None)
     if release == branch and fault.images[0] <= parse_release(kube_ovn) <= fault.images[1] != (0, 0):
         return True
@@ -161,10 +174,13 @@ def detect_known_ovs_bugs(view: ClusterView, files: Files) -> Iterator[Check]:
     release = int(match[1]), int(match[2]), int(match[3])
     bugs = [bug for bug in OVS_BUGS if is_affected(release, bug, view.versions.kube_ovn)]
     if bugs:
+        why = "ovnswap's procedures are not affected, but manual changes may be"
+        if not all(bug.needs_manual_change for bug in bugs):
+            why = "in rare cases, a server that restarts during an election can trigger data loss with any procedure"
         yield Observation(
             f"OVS {view.versions.ovs} has {'known Raft bugs' if len(bugs) > 1 else 'a known Raft bug'}: "
             f"{'; '.join(bug.words for bug in bugs)}",
-            "ovnswap's procedures are not affected, but manual changes may be",
+            why,
             "upgrade Kube-OVN when convenient, because its image includes OVS",
             evidence=tuple(f"fixed in openvswitch/ovs {bug.commit}" for bug in bugs),
         )

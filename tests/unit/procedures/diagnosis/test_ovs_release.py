@@ -13,13 +13,16 @@ from tests.support.views import healthy
 @pytest.mark.parametrize(
     ("ovs", "kube_ovn", "faults"),
     [
-        ("3.3.4", "v1.13.3", 1),
-        ("3.3.5", "v1.13.5", 1),
-        ("3.3.5", "v1.13.12", 0),
+        ("3.3.4", "v1.13.3", 2),
+        ("3.3.5", "v1.13.5", 2),
+        ("3.3.5", "v1.13.12", 1),
         ("3.1.5", "v1.12.6", 2),
         ("3.1.5", "v1.12.12", 1),
-        ("3.5.1", "v1.15.0", 0),
-        ("3.3.5", "", 0),
+        ("3.5.1", "", 1),
+        ("3.5.3", "v1.15.0", 0),
+        ("3.3.8", "v1.14.20", 1),
+        ("3.3.8", "v1.14.21", 0),
+        ("3.3.5", "", 1),
     ],
 )
 def test_known_raft_bugs_depend_on_kube_ovn_release_for_same_ovs_version(ovs: str, kube_ovn: str, faults: int) -> None:
