@@ -23,6 +23,7 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
+from harness.rehearsal._exposure import Exposure, measure_exposure
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
@@ -122,6 +123,7 @@ class Rehearsal:
         pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
         again: The result of repeating some runs to check that the simulation is deterministic.
         changing: The titles of the steps that modify the cluster, by step number.
+        exposure: The steps during which the cluster cannot tolerate a failure.
     """
 
     case: Case
@@ -140,6 +142,7 @@ class Rehearsal:
     pairs: str = ""
     again: DeterminismCheck = field(default_factory=DeterminismCheck)
     changing: Mapping[int, str] = field(default_factory=dict)
+    exposure: Exposure | None = None
 
     @property
     def complete(self) -> bool:
@@ -224,6 +227,7 @@ class RehearsalCases:
         injection_point_count: The number of points in the plan at which a fault can be injected.
         fault_names: The names of the selected faults.
         mutating_steps: The titles of the steps that modify the cluster, by step number.
+        exposure: The steps during which the cluster cannot tolerate a failure.
     """
 
     cases: Iterable[Case]
@@ -233,6 +237,7 @@ class RehearsalCases:
     fault_names: tuple[str, ...]
     mutating_steps: Mapping[int, str]
     estimate: Estimate = field(default=Estimate(0.0, 1))
+    exposure: Exposure | None = None
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -413,6 +418,7 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     started = time.process_time()
     cases = RehearsalCases.build(request, single_faults.find_injection_points(request.case))
     cases = replace(cases, estimate=_estimate(request, cases, time.process_time() - started))
+    cases = replace(cases, exposure=measure_exposure(request.case))
     if request.backend != "sim":
         translated = translate_to_backend(request.case, request.backend).wanted
         cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))
@@ -457,6 +463,7 @@ def run_rehearsal(
         pairs=request.pairs,
         again=classifier.confirmations.add_differences(repeated),
         changing=cases.mutating_steps,
+        exposure=cases.exposure,
     )
 
 

@@ -11,6 +11,7 @@ from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_invariant_id
+from harness.rehearsal._exposure import FailureCost
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 
@@ -61,6 +62,7 @@ class RehearsalTally:
         by_invariant: The number of failed runs that violated each invariant.
         worst: The worst value of each metric, such as the time without quorum. Exempt runs are left out.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
+        exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
     """
 
     def __init__(self) -> None:
@@ -72,6 +74,7 @@ class RehearsalTally:
         self.by_invariant: Counter[str] = Counter()
         self.worst: dict[str, WorstValue] = {}
         self.passed_with_quorum_loss = 0
+        self.exposure_cost = FailureCost()
         self._failures: dict[tuple[str, str], FailureGroup] = {}
         self._attributed_failures: dict[tuple[str, str], FailureGroup] = {}
 
@@ -102,6 +105,7 @@ class RehearsalTally:
 
     def add(self, summary: RunSummary) -> None:
         self.runs += 1
+        self.exposure_cost.add(summary)
         self.verdicts[summary.verdict] += 1
         name = ", ".join(fault.trouble for fault in summary.case.hits) or "none"
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1

@@ -9,6 +9,7 @@ from harness.procedures.steps import Step
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
+from harness.report._exposure_text import exposure_facts
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.rehearsal_plan import STEP_HEADINGS, step_rows
 from harness.report.rehearsal_text import (
@@ -87,7 +88,7 @@ def rehearsal_page(
         title=f"{subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
         verdict=result,
         summary=verdict_line(rehearsal).removeprefix("verdict: "),
-        facts=tuple(facts),
+        facts=(*facts, *exposure_facts(rehearsal.exposure, tally.exposure_cost)),
         replay=(rehearsal.options.command_line or replay_command(rehearsal.case, rehearsal.options),),
         tables=tuple(table for table in (failure_table, plan, faults) if table.rows),
         runs=tuple(runs),

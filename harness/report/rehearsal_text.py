@@ -25,6 +25,7 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_metrics_data
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
+from harness.report._exposure_text import exposure_data, exposure_lines
 from harness.report.wording import format_count
 from harness.util import compiled
 from harness.util.quoting import clean
@@ -161,6 +162,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
         lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
+    lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
         lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.words)}"]
@@ -411,6 +413,9 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "faultsChosen": list(rehearsal.troubles),
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
         "worst": worst_metrics_data(tally),
+        "exposure": exposure_data(
+            rehearsal.exposure, tally.exposure_cost, lambda case: replay_command(case, rehearsal.options)
+        ),
         "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
         "faults": {
             name: {
