@@ -21,6 +21,8 @@ from harness.procedures.request import FileInspector, PlanRequest, build_plan, b
 from harness.runner import Pace
 from harness.runner.runner import MEMBERSHIP_VERBS
 
+_OUTAGE = "without quorum, a database accepts no writes"
+
 
 def add_start_checks(
     request: PlanRequest,
@@ -52,14 +54,14 @@ def add_start_checks(
     # build_plan only warns about old files, and the simulation cannot detect them because its new node has none.
     checks = [replace(check, verdict=REFUSED) for check in plan.checks if check.id == FILES_KEPT]
     checks += [*_check_addresses(plan, view), *_check_forecast(request, plan, view)]
+    if request.accept_stall:  # The simulation and the runner read the acceptance from the plan.
+        checks.append(Check(STALL, WARN, "--accept-stall allows this plan to lose quorum temporarily", _OUTAGE))
     if has_started:
         checks = [replace(check, verdict=WARN, todo="") if check.verdict == REFUSED else check for check in checks]
-    elif all(check.verdict != REFUSED for check in checks):
-        checks.append(_check_simulation(request, plan, view, pace))
-    if request.accept_stall and all(check.id != STALL for check in checks):
-        why = "writes stop while a database has no quorum"
-        checks.append(Check(STALL, WARN, "--accept-stall allows this plan to lose quorum temporarily", why))
-    return replace(plan, checks=(*(check for check in plan.checks if check.id != FILES_KEPT), *checks))
+    plan = replace(plan, checks=(*(check for check in plan.checks if check.id != FILES_KEPT), *checks))
+    if has_started or plan.refusals:
+        return plan
+    return replace(plan, checks=(*plan.checks, _check_simulation(request, plan, view, pace)))
 
 
 def _check_addresses(plan: Plan, view: ClusterView) -> Iterator[Check]:
@@ -93,10 +95,10 @@ def _check_simulation(request: PlanRequest, plan: Plan, view: ClusterView, pace:
         return Check(SIMULATION, REFUSED, f"the simulation failed {result.failure}", why, _suggest_fix(request))
     if not result.quorum_loss:
         return Check(SIMULATION, OK, "a simulation without faults completed and kept quorum")
-    seen, why = f"in the simulation, {result.quorum_loss}", "without quorum, a database accepts no writes"
+    seen = f"in the simulation, {result.quorum_loss}"
     if request.accept_stall:
-        return Check(STALL, WARN, seen, why)
-    return Check(SIMULATION, REFUSED, seen, why, _suggest_fix(request, is_temporary=True))
+        return Check(STALL, WARN, seen, _OUTAGE)
+    return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
 
 
 def _warn_not_simulated(reason: str) -> Check:

@@ -79,9 +79,10 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
             step_checks += plan_checks.check_first_address(view, addresses)
     step_checks += plan_checks.check_version(view, kicks_first)
     if not reference.refusals:
-        # Omit the restarts that Kubernetes performs, so that a rehearsal can run the plan and show their effect.
+        # Refuse only a step that ends without quorum by itself. A rehearsal must be able to run the plan and show the
+        # effect of its restarts, so those are checked before a real run instead.
         membership = replace(Forecast.from_view(view), rollout=None)
-        step_checks += check_quorum_forecast(forecast_steps(plan.steps, membership))
+        step_checks += check_quorum_forecast(forecast_steps(plan.steps, membership), accept_stall=True)
     checks: dict[tuple[str, str, str], Check] = {}
     for check in (*_inherit_checks(reference, plan), *step_checks, *_inherit_checks(plan, plan)):
         checks.setdefault((check.id, check.verdict, check.seen), check)
