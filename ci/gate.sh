@@ -5,6 +5,9 @@
 # with its version in BASE. A Python procedure is also gated if a module that it imports has changed. Run this from the
 # root of the repository. It needs only git and ovnswap, so it works in any CI system.
 #
+# --time-budget is the budget of the whole job. It is divided equally among the subjects, and a subject gets less if
+# earlier ones ran late. Without it, each procedure gets the default budget of ovnswap gate.
+#
 # A changed file is skipped only if ovnswap finds that it cannot change a cluster, such as a README.
 # Exit code: 1 if a gate failed, else the last non-zero code (2: a file cannot be evaluated, 7: too few runs), else 0.
 # Reports are written to gate-report/, one directory per subject. Set OVNSWAP_COMMAND to change how ovnswap is called.
@@ -18,6 +21,29 @@ die() {
 [ $# -ge 2 ] || die "usage: gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]"
 base=$1 directory=$2
 shift 2
+
+# Take --time-budget out of the options. $budget is in seconds, or empty if the job has no limit of its own.
+budget= passed=()
+while [ $# -gt 0 ] && [ "$1" != -- ]; do
+  case $1 in
+    --time-budget) value=${2-} && shift $(($# > 1 ? 2 : 1)) ;;
+    --time-budget=*) value=${1#*=} && shift ;;
+    *) passed+=("$1") && shift && continue ;;
+  esac
+  budget=
+  if [ "$value" = all ]; then
+    passed+=(--time-budget all)
+  elif [[ $value == *[1-9]* && $value =~ ^([0-9]+)(\.([0-9]+))?([smh]?)$ ]]; then
+    case ${BASH_REMATCH[4]} in h) unit=3600 ;; m) unit=60 ;; *) unit=1 ;; esac
+    fraction=${BASH_REMATCH[3]}000
+    budget=$((10#${BASH_REMATCH[1]}${fraction:0:3} * unit / 1000))
+  else
+    die "invalid time budget '$value' (expected a positive number followed by s, m or h) -> for example: 30m"
+  fi
+done
+passed+=("$@")
+SECONDS=0
+
 read -ra command <<<"${OVNSWAP_COMMAND:-ovnswap}"
 git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
 [ -z "$(git rev-parse --show-prefix)" ] || die "not in the root of the repository -> run it from there"
@@ -48,6 +74,19 @@ for file in "${changed[@]}"; do
   done <<<"$affected"
 done
 
+# Gate the current subject with the given options, within its share of the budget.
+run_gate() {
+  local limit=() share remaining
+  if [ -n "$budget" ]; then
+    share=$((budget / ${#subjects[@]}))
+    remaining=$(((budget - SECONDS) / (${#subjects[@]} - number + 1)))
+    share=$((remaining < share ? remaining : share))
+    # Even if the budget has run out, the subject must be linted and get a verdict.
+    limit=(--time-budget "$((share > 0 ? share : 1))s" --share-budget)
+  fi
+  "${command[@]}" gate "$subject" "$@" "${limit[@]}" "${passed[@]}"
+}
+
 number=0
 for subject in "${subjects[@]}"; do
   number=$((number + 1))
@@ -70,12 +109,12 @@ for subject in "${subjects[@]}"; do
     fi
   fi
   name=${subject##*/}
-  options=(--verb all --report "gate-report/$number-${name//:/-}" "$@")
-  "${command[@]}" gate "$subject" ${previous:+--against "$previous"} "${options[@]}"
+  options=(--verb all --report "gate-report/$number-${name//:/-}")
+  run_gate ${previous:+--against "$previous"} "${options[@]}"
   code=$?
   if [ $code = 2 ] && [ -n "$previous" ]; then
     echo "gate.sh: cannot compare $subject with its version in $base; gating it alone"
-    "${command[@]}" gate "$subject" "${options[@]}"
+    run_gate "${options[@]}"
     code=$?
   fi
   record $code

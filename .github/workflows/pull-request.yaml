@@ -31,8 +31,8 @@ jobs:
         with: {python-version: "3.12"}
       - run: make venv
       - run: >-
-          .venv/bin/ovnswap gate guarded --time-budget 5m --at-least first-round --corpus scenarios/corpus --replays 0
-          --report gate-report -o github
+          .venv/bin/ovnswap gate guarded --time-budget 24m --share-budget --at-least first-round --corpus scenarios/corpus
+          --replays 0 --report gate-report -o github
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: gate, path: gate-report}

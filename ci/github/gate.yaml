@@ -29,7 +29,8 @@ jobs:
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
-      - run: ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --time-budget 10m --at-least first-round --sandbox -o github
+      # The budget is for the whole job. Each changed procedure needs up to 8 minutes on two cores for --at-least.
+      - run: ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --time-budget 24m --at-least first-round --sandbox -o github
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: gate, path: gate-report}
