@@ -24,7 +24,7 @@ from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
-from harness.addons.gate.cluster_matrix import ClusterVariant
+from harness.addons.gate.cluster_matrix import ClusterVariant, old_files_variants
 from harness.addons.gate.engine import GateProgressCallback, GateSettings, StageRun, StageRunner, replay_on_real_servers
 from harness.addons.gate.result import FAILED, FailureMode, GateResult
 from harness.addons.gate.script_campaign import (
@@ -35,7 +35,14 @@ from harness.addons.gate.script_campaign import (
     find_causing_change,
     lint_script_run,
 )
-from harness.addons.gate.stages import SEEDS_PER_CLUSTER, GateStage, StageCase, build_stages, select_applicable_clusters
+from harness.addons.gate.stages import (
+    _OLD_FILES_INDEX,
+    SEEDS_PER_CLUSTER,
+    GateStage,
+    StageCase,
+    build_stages,
+    select_applicable_clusters,
+)
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.script_recording import build_recording
@@ -79,6 +86,7 @@ def gate_program(
     first_case = fault_free[0].case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
+    fault_free[_OLD_FILES_INDEX:_OLD_FILES_INDEX] = _generate_old_files_cases(subject, runner.first, fault_free[0])
     run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
     faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
@@ -97,6 +105,15 @@ def gate_program(
     result.findings = tuple(dict.fromkeys([*lint_findings, *result.findings]))
     runner.add_branch_findings(result, first_case.spec)
     return result
+
+
+def _generate_old_files_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:
+    """Yield ``stage_case`` with old database files on the node that the program adds in the run ``first``, if any."""
+    if (observed := as_is.runbook_from_run(subject, first)) is None:
+        return
+    new_node = observed.newcomer or observed.node
+    for variant in old_files_variants(observed.verb, [stage_case.variant], new_node.name):
+        yield StageCase("calm", variant, replace(stage_case.case, spec=variant.spec))
 
 
 def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | None:

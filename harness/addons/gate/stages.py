@@ -12,7 +12,7 @@ from functools import partial
 from itertools import chain, islice
 from types import MappingProxyType
 
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant, old_files_variants
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
 from harness.addons.gate.subject import Subject
 from harness.cluster import Versions
@@ -38,6 +38,8 @@ Task priorities change ``PCT_DEPTH - 1`` times in such a run.
 """
 SEEDS_PER_CLUSTER = 40
 """The number of runs with random delays and event ordering for each cluster."""
+_OLD_FILES_INDEX = 2
+"""The position of the cluster whose new node has old files. It is early, so that a small budget reaches it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,7 +245,8 @@ def select_applicable_clusters(
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
     """Return the test clusters on which the procedure ``subject`` can run, and the skipped clusters with the reason.
 
-    Raise :class:`OvnswapError` if it can run on none of them.
+    If the procedure adds a node, they include a cluster in which that node has old database files. Raise
+    :class:`OvnswapError` if it can run on none of them.
     """
     applicable, skipped = partition_clusters(subject, subject.select_clusters(profiles))
     if not applicable:
@@ -253,4 +256,6 @@ def select_applicable_clusters(
             why=f"on {shape.description}: {reason}",
             todo="check the procedure with ovnswap lint",
         )
-    return applicable, skipped
+    with_old_files, refused = partition_clusters(subject, old_files_variants(subject.verb, applicable, subject.node))
+    applicable[_OLD_FILES_INDEX:_OLD_FILES_INDEX] = with_old_files
+    return applicable, [*skipped, *refused]
