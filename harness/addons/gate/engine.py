@@ -17,6 +17,7 @@ from harness.addons.gate._baseline import (
     merge_step_changes,
 )
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
+from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._first_round import split_first_round
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
@@ -135,6 +136,7 @@ def gate_plan(
         variants=tuple(applicable),
         skipped_variants=tuple(skipped),
         failures=failures,
+        exposures=find_exposures(runs.all_runs),
     )
 
 
@@ -185,6 +187,10 @@ class StageRunner:
         self._started_count = 0
         self._unrepeatable_count = 0
         self._stop_reason = ""
+
+    @property
+    def all_runs(self) -> Sequence[StageRun]:
+        return self._runs
 
     @property
     def counted_runs(self) -> list[StageRun]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -162,6 +163,8 @@ class GateResult:
     """The number of cases that both this procedure and the baseline ran. ``baseline_metrics`` covers only these."""
     unrepeatable_runs: int = 0
     """The number of failed runs that had a different verdict when they were repeated in a new lab."""
+    exposures: tuple[ClusterExposure, ...] = ()
+    """The steps of a plan during which a single failure costs quorum, for each cluster size that has such steps."""
 
     @property
     def coverage_level(self) -> str:

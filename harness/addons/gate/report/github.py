@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from html import escape
 
+from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     _describe_exempt_runs,
@@ -142,6 +143,7 @@ def _format_section(result: GateResult) -> Iterator[str]:
         f"- line {cause.line}: `{cause.rule}`: {_escape_cell(cause.seen)}" for cause in result.root_cause_findings
     )
     yield from (f"- {_escape_cell(clean(reason))}" for reason in result.reasons)
+    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
     if result.baseline_metrics is not None:
         yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
     if result.incomplete_reason:

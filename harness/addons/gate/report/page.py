@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     _exemption_lines,
@@ -119,6 +120,8 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
                 f"{format_verdict(result.verdict)}; plan {result.digest}; {format_metrics_line(result.metrics)}",
             )
     for result in results:
+        prefix = f"{result.subject.label}: " if len(results) > 1 else ""
+        yield from ((prefix + label, text) for label, text in format_exposures(result.exposures))
         if result.baseline_metrics is not None:
             yield f"baseline: {result.baseline_name}", format_metrics_line(result.baseline_metrics)
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
+from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
 from harness.addons.gate.result import INCONCLUSIVE, MAX_DETAILED_FAILURES, PASSED, FailureMode, GateMetrics, GateResult
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
@@ -72,6 +73,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
     if result.runs:
         yield f"metrics: {format_metrics_line(result.metrics)}"
+    yield from (f"{label}: {text}" for label, text in format_exposures(result.exposures))
     if result.baseline_metrics is not None:
         compared = f"{result.baseline_name}, in {count_noun(result.compared_runs, 'compared case')}"
         yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({compared})"
@@ -324,6 +326,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "exemptRuns": result.exempt_runs,
         "exemptRunsWithoutQuorum": result.exempt_runs_without_quorum,
         "figures": _metrics_data(result.metrics),
+        "exposure": serialize_exposures(result.exposures, lambda case: format_replay_command(result, case)),
         "against": {
             "subject": result.baseline_name,
             "figures": _metrics_data(result.baseline_metrics),
