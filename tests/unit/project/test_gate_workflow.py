@@ -236,3 +236,45 @@ def test_script_fails_with_annotations_summary_and_reports_for_regressed_runbook
     assert {entry.name for entry in report.iterdir()} >= {"gate.html", "gate.json", "junit.xml", "summary.md"}
     assert "plan.md" in (repository.parent / "summary.md").read_text(encoding="utf-8")
     assert "baseline:" in (report / "gate.txt").read_text(encoding="utf-8")
+
+
+RECORDING_GATE = """#!/bin/sh
+[ "$2" != --list-affected ] || exec printf 'runbooks.ours:%s\\n' remove add replace
+echo "$*"
+"""
+"""A replacement for ``ovnswap`` that lists three procedures, and prints the arguments of each gate."""
+
+
+def run_with_recording_gate(repository: Path, *options: str) -> subprocess.CompletedProcess[str]:
+    write_files(repository, {"plan.md": "changed"})
+    (repository.parent / "gate").write_text(RECORDING_GATE, encoding="utf-8")
+    env = {**os.environ, "OVNSWAP_COMMAND": "sh ../gate"}
+    command = ["ci/gate.sh", "origin/main", "runbooks", *options]
+    return subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, timeout=60, check=False)
+
+
+@pytest.mark.parametrize(
+    ("options", "total"),
+    [(("--time-budget", "1.5h"), 5400), (("--time-budget=50m",), 3000), (("--time-budget", "0900"), 900)],
+)
+def test_script_divides_time_budget_among_subjects(repository: Path, options: tuple[str, ...], total: int) -> None:
+    calls = run_with_recording_gate(repository, *options, "--strict", "--", "--time-budget").stdout.splitlines()
+    pattern = r"gate .* --time-budget (\d+)s --share-budget --strict -- --time-budget"
+    budgets = [int(match[1]) for call in calls if (match := re.fullmatch(pattern, call))]
+    assert len(budgets) == 3
+    assert 0.9 * total <= sum(budgets) <= total
+
+
+@pytest.mark.parametrize("value", ["soon", "0s", ""])
+def test_script_rejects_invalid_time_budget(repository: Path, value: str) -> None:
+    process = run_with_recording_gate(repository, "--time-budget", value)
+    assert (process.returncode, process.stdout) == (2, "")
+
+
+@pytest.mark.parametrize("path", ["ci/github/gate.yaml", ".github/workflows/pull-request.yaml"])
+def test_workflow_budget_is_at_most_half_of_job_limit(path: str) -> None:
+    job = yaml.safe_load((ROOT / path).read_text(encoding="utf-8"))["jobs"]["gate"]
+    (command,) = (step["run"] for step in job["steps"] if "--time-budget" in step.get("run", ""))
+    (minutes,) = re.findall(r"--time-budget (\d+)m", command)
+    assert command.startswith("ci/gate.sh") or "--share-budget" in command
+    assert int(minutes) <= job["timeout-minutes"] / 2

@@ -1,0 +1,147 @@
+"""Tests of the comparison with a baseline (``gate --against``)."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from harness.addons.gate import engine
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
+from harness.addons.gate.engine import GateSettings, gate_plan
+from harness.addons.gate.report.github import format_annotations, format_job_summary
+from harness.addons.gate.report.junit import format_junit
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import format_gate_report, gate_data
+from harness.addons.gate.result import FAILED, GateResult
+from harness.addons.gate.stages import generate_single_fault_cases, select_gate_faults
+from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.errors import BadInput, ExitCode
+from harness.procedures import steps
+from harness.rehearsal import single_run, worker_pool
+from harness.rehearsal.case import Case
+from harness.rehearsal.single_run import RunSummary
+from harness.report.page import render
+from tests.support.cli import ovnswap
+from tests.support.gate import SINGLE_RUN
+from tests.support.paths import ROOT, RUNBOOKS_DIR
+
+(GUARDED,) = built_in_subjects("guarded:remove", (3,))
+VARIANTS = GUARDED.select_clusters(VERSION_PROFILES[:1])
+QUICK = (
+    "--runs",
+    "1",
+    "--jobs",
+    "1",
+    "--replays",
+    "0",
+    "--kube-ovn",
+    "v1.13.15",
+    "--kubernetes",
+    "1.20",
+    "--ovs",
+    "3.1",
+)
+
+
+def build_plan_without(kind: type[steps.Step]) -> Subject:
+    plan = GUARDED.plan(VARIANTS[0])[0]
+    edited = replace(plan, steps=tuple(step for step in plan.steps if not isinstance(step, kind)))
+    return Subject("plan.json", "remove", file="plan.json", member_counts=(3,), saved_plan=(edited, ()))
+
+
+@pytest.mark.slow
+def test_dropped_backups_fail_and_appear_in_every_format() -> None:
+    result = gate_plan(build_plan_without(steps.Backup), SINGLE_RUN, baseline=GUARDED)
+    assert (result.verdict, result.failures, result.regressions) == (FAILED, (), ())
+    assert {finding.rule for finding in result.errors} == {"BACKUP-LATE"}
+    reports = [
+        "\n".join(format_gate_report([result], details=False)),
+        "\n".join(format_annotations([result])),
+        "".join(ElementTree.fromstring(format_junit([result])).itertext()),
+        json.dumps(gate_data([result])),
+        format_job_summary([result]),
+        render(gate_page([result])),
+    ]
+    assert result.step_changes
+    assert all(line in report for report in reports for line in result.step_changes)
+
+
+@pytest.mark.slow
+def test_failing_procedure_does_not_regress_from_its_copy(monkeypatch: pytest.MonkeyPatch) -> None:
+    batches: list[list[Case]] = []
+
+    def run(cases: list[Case], *_: object, **__: object) -> list[RunSummary]:
+        batches.append(list(cases))
+        return [single_run.run(case) for case in batches[-1]]
+
+    monkeypatch.setattr(worker_pool, "run", run)
+    subject, copy = (build_plan_without(steps.ResumeRollout) for _ in range(2))
+    result = gate_plan(subject, SINGLE_RUN, baseline=copy)
+    assert result.failures
+    assert (result.regressions, result.step_changes) == ((), ())
+    assert set() < set(batches[1]) < set(batches[0])
+    assert result.compared_runs == len(batches[1])
+
+
+@pytest.mark.slow
+def test_faults_at_changed_steps_run_first() -> None:
+    changed = dict.fromkeys(VARIANTS[:2], (7, 20))
+    count = 2 * len(select_gate_faults())
+    cases = islice(generate_single_fault_cases(GUARDED, VARIANTS[:2], changed), count)
+    combinations = {(item.case.hits[0].step, item.case.hits[0].trouble) for item in cases}
+    assert ({step for step, _ in combinations}, len(combinations)) == ({7, 20}, count)
+
+
+def test_baseline_that_applies_to_no_cluster_is_rejected() -> None:
+    (five_members,) = built_in_subjects("guarded:remove", (5,))
+    with pytest.raises(BadInput, match=r"plan\.json"):
+        gate_plan(five_members, SINGLE_RUN, baseline=build_plan_without(steps.Backup))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("path", "dropped"),
+    [
+        (RUNBOOKS_DIR / "operators/replace.zh.md", "backup"),
+        (ROOT / "tests/data/scripts/add_by_hand.sh", "rollout status d"),
+    ],
+    ids=["runbook", "program"],
+)
+def test_script_differs_from_baseline_only_if_edited(tmp_path: Path, path: Path, dropped: str) -> None:
+    lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
+    edited = tmp_path / path.name
+    for kept, is_same in ((lines, True), ([line for line in lines if dropped not in line], False)):
+        edited.write_text("".join(kept), encoding="utf-8")
+        result = ovnswap("gate", str(edited), "--against", str(path), *QUICK, "-o", "json")
+        (subject,) = json.loads(result.stdout)["subjects"]
+        assert subject["against"]["comparedRuns"]
+        assert (result.exit_code == ExitCode.OK, not subject["against"]["stepChanges"]) == (is_same, is_same)
+
+
+@pytest.mark.slow
+def test_plan_can_be_compared_with_runbook_and_vice_versa() -> None:
+    path = str(RUNBOOKS_DIR / "operators/replace.zh.md")
+    for subject, baseline in ((path, "guarded:replace"), ("guarded:replace", path)):
+        result = ovnswap("gate", subject, "--against", baseline, *QUICK, "--members", "3", "-o", "json")
+        against = json.loads(result.stdout)["subjects"][0]["against"]
+        assert (against["comparedRuns"], bool(against["stepChanges"])) == (1, True)
+
+
+@pytest.mark.parametrize(("options", "seconds"), [((), 90.0), (("--share-budget",), 30.0)])
+def test_share_budget_divides_budget_among_procedures(
+    monkeypatch: pytest.MonkeyPatch, options: tuple[str, ...], seconds: float
+) -> None:
+    budgets = []
+
+    def record_budget(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
+        budgets.append(settings.budget)
+        return engine.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
+
+    monkeypatch.setattr(engine, "gate_plan", record_budget)
+    ovnswap("gate", "guarded", "--time-budget", "90s", *options)
+    assert budgets == [seconds] * 3

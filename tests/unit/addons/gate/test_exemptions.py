@@ -1,0 +1,117 @@
+"""Tests of the control runs that decide whether a failed run is exempt, and of the cluster with old files."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.addons.gate._exemptions import PlanExemptions
+from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
+from harness.addons.gate.engine import gate_plan
+from harness.addons.gate.result import FAILED
+from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.addons.gate.script_stages import gate_program
+from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.cluster.spec import ClusterSpec
+from harness.procedures import steps
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.worker_pool import never
+from tests.support.gate import SINGLE_RUN
+from tests.support.paths import ROOT
+
+FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
+THREE_MEMBERS = ClusterSpec(members=3, spares=1)
+
+
+def build_stuck_run(case: Case, *roles: str, has_quorum: bool = False) -> RunSummary:
+    moments = tuple(FaultContext(2, role) for role in roles)
+    run = RunSummary(case, Verdict.STUCK, ("P8: a member is missing",), ("stopped",), (0, 0), 0, 0, 0, (), "", 0)
+    return replace(run, moments=moments, ends_without_quorum=not has_quorum)
+
+
+def build_plan_case(verb: str, *faults: str) -> Case:
+    (subject,) = built_in_subjects(f"guarded:{verb}", (3,))
+    variant = subject.select_clusters(VERSION_PROFILES[:1])[0]
+    request = PlanRequest.from_fixed_plan(subject.plan(variant)[0])
+    return replace(subject.case(variant), wanted=request, hits=tuple(map(PlannedFault.parse, faults)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("verb", "has_quorum", "is_exempt"), [("replace", True, True), ("replace", False, False), ("remove", False, True)]
+)
+def test_stop_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
+    verb: str, has_quorum: bool, is_exempt: bool
+) -> None:
+    """A removal is compared with two idle members, and a replacement with three."""
+    run = build_stuck_run(build_plan_case(verb, f"20:before:node-loss@{FIRST}"), LEADER, has_quorum=has_quorum)
+    exemptions = PlanExemptions(verb)
+    assert bool(exemptions("faults", run)) is is_exempt
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("second_fault", "role", "is_exempt"),
+    [
+        (f"node-loss@{SECOND}", MEMBER, True),
+        (f"crash@{SECOND}", MEMBER, False),
+        (f"node-loss@{FIRST}", MEMBER, False),
+        (f"node-loss@{THIRD}", OUT, False),
+    ],
+)
+def test_pair_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
+    second_fault: str, role: str, is_exempt: bool
+) -> None:
+    case = build_plan_case("replace", f"19:before:node-loss@{FIRST}", f"20:before:{second_fault}")
+    assert bool(PlanExemptions("replace")("pairs", build_stuck_run(case, LEADER, role))) is is_exempt
+
+
+def build_script_case(*faults: str) -> Case:
+    return Case(SCRIPT_REQUEST, THREE_MEMBERS, tuple(map(PlannedFault.parse, faults)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("second_fault", "is_exempt"), [("crash", False), ("node-loss", True)])
+def test_script_pair_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
+    second_fault: str, is_exempt: bool
+) -> None:
+    case = build_script_case(f"1:after:node-loss@{FIRST}", f"2:after:{second_fault}@{SECOND}")
+    assert bool(ScriptExemptions(never)("pairs", build_stuck_run(case))) is is_exempt
+
+
+@pytest.mark.slow
+def test_script_failure_is_exempt_only_if_fault_causes_it_without_script() -> None:
+    data = b"#!/bin/bash\nkubectl -n kube-system scale deployment ovn-central --replicas=0\n"
+    stop_all, read_only = (Script(Path("a.sh"), data=text) for text in (data, b"#!/bin/bash\nkubectl get nodes\n"))
+    for script, fault, is_exempt in ((stop_all, "crash", False), (read_only, "wipe", True)):
+        case = build_script_case(f"0:before:{fault}@{SECOND}")
+        run = summarize_script_run(case, script.run(case))
+        assert run.has_failed
+        assert bool(ScriptExemptions(never)("faults", run)) is is_exempt
+
+
+@pytest.mark.slow
+def test_gate_fails_plan_that_keeps_old_files_of_new_node() -> None:
+    (guarded,) = built_in_subjects("guarded:add", (2,))
+    plan = guarded.plan(guarded.select_clusters()[0])[0]
+    edited = replace(plan, steps=tuple(step for step in plan.steps if not isinstance(step, steps.ClearFiles)))
+    subject = Subject("plan.json", "add", file="plan.json", member_counts=(2,), saved_plan=(edited, ()))
+    result = gate_plan(subject, replace(SINGLE_RUN, runs=25))
+    fault_free = [failure for failure in result.failures if "calm" in failure.stages]
+    assert result.verdict == FAILED
+    assert [bool(failure.variant.node_with_old_files) for failure in fault_free] == [True]
+
+
+@pytest.mark.slow
+def test_gate_fails_program_that_keeps_old_files_of_new_node() -> None:
+    path = ROOT / "tests/data/scripts/add_by_hand.sh"
+    result = gate_program(
+        Subject.program(str(path), path.read_bytes(), THREE_MEMBERS, ()), replace(SINGLE_RUN, runs=12)
+    )
+    assert [bool(failure.variant.node_with_old_files) for failure in result.failures] == [True]

@@ -1,0 +1,164 @@
+"""Tests of how the gate counts, confirms and orders its runs. The runs themselves are scripted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from xml.etree import ElementTree
+
+import pytest
+
+from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
+from harness.addons.gate.engine import GateSettings, StageRunner
+from harness.addons.gate.report.github import format_job_summary
+from harness.addons.gate.report.junit import format_junit
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import gate_data, verdict_line
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
+from harness.addons.gate.stages import StageCase, build_stages
+from harness.addons.gate.subject import built_in_subjects
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.receipt import ALL, FIRST_ROUND, LESS
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.util.signals import Halted
+from tests.support.messages import numbers_in
+
+(SUBJECT,) = built_in_subjects("guarded:remove")
+SMALL, LARGE = ({variant.members: variant for variant in SUBJECT.select_clusters()}[size] for size in (3, 5))
+REQUEST = PlanRequest("guarded", "remove", "old")
+STEPS = 10
+Simulator = Callable[[Case], RunSummary]
+
+
+def build_fault(step: int, node: str = "a") -> PlannedFault:
+    return PlannedFault(step, Position.BEFORE, "crash", node)
+
+
+def generate_seeds(stage: str, seeds: range) -> Iterator[StageCase]:
+    return (StageCase(stage, SMALL, Case(REQUEST, seed=seed)) for seed in seeds)
+
+
+def generate_faults() -> Iterator[StageCase]:
+    """Yield each step's fault on two nodes in a row, so that half of the cases add no coverage."""
+    for variant in (SMALL, LARGE):
+        for step in range(1, STEPS + 1):
+            for node in "ab":
+                yield StageCase("faults", variant, Case(REQUEST, variant.spec, (build_fault(step, node),)), STEPS)
+
+
+def generate_pairs() -> Iterator[StageCase]:
+    for step in (2, 3):
+        yield StageCase("pairs", SMALL, Case(REQUEST, hits=(build_fault(1), build_fault(step))))
+
+
+STAGES = build_stages(
+    lambda: generate_seeds("calm", range(2)),
+    lambda: iter(()),
+    lambda: generate_seeds("schedules", range(2, 30)),
+    generate_faults,
+    generate_pairs,
+    (),
+)
+ALL_RUNS = 2 + 28 + 4 * STEPS + 2
+
+
+def succeed(case: Case) -> RunSummary:
+    return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 1, (), "", 0.0)
+
+
+def get_stuck(case: Case) -> RunSummary:
+    return replace(succeed(case), verdict=Verdict.STUCK, reasons=("P8: a member is missing",))
+
+
+def stall_at_first_steps(case: Case) -> RunSummary:
+    return get_stuck(case) if len(case.hits) == 1 and case.hits[0].step == 1 else succeed(case)
+
+
+def run_gate(
+    simulate: Simulator,
+    settings: GateSettings = GateSettings(budget=None),
+    find_exemption: ExemptionCheck = find_pair_exemption,
+    repeat: Simulator | None = None,
+) -> GateResult:
+    runner = StageRunner(STAGES, settings, lambda *_: None, settings.clock(), find_exemption)
+    runner.run_cases(lambda cases: map(simulate, cases))
+    runner.confirm_failures(repeat or simulate)
+    return runner.result(SUBJECT, "")
+
+
+def test_exempt_run_does_not_exempt_runs_with_same_failure() -> None:
+    result = run_gate(stall_at_first_steps, find_exemption=lambda _, run: "why" * (run.case.hits[0].node == "a"))
+    (failure,), (tolerated,) = result.failures, result.tolerated_failures
+    assert (result.verdict, failure.count, tolerated.count) == (FAILED, 2, 2)
+    assert failure.shortest_run.case.hits[0].node == "b"
+    assert result.metrics.pass_percent == pytest.approx(100 * (ALL_RUNS - 4) / (ALL_RUNS - 2))
+
+
+def test_reports_count_exempt_runs_separately() -> None:
+    result = run_gate(stall_at_first_steps, find_exemption=lambda *_: "why")
+    assert (result.verdict, result.metrics.pass_percent) == (PASSED, 100.0)
+    assert numbers_in(verdict_line(result)) == [ALL_RUNS - 4, 4]
+    (data,) = gate_data([result])["subjects"]
+    assert (data["exemptRuns"], sum(stage["bad"] for stage in data["stages"])) == (4, 0)
+    junit = "".join(ElementTree.fromstring(format_junit([result])).itertext())
+    assert all("4 exempt" in text for text in (junit, format_job_summary([result]), gate_page([result]).summary))
+
+
+def test_gate_is_inconclusive_if_every_run_with_fault_is_exempt() -> None:
+    result = run_gate(lambda case: get_stuck(case) if case.hits else succeed(case), find_exemption=lambda *_: "why")
+    assert result.verdict == INCONCLUSIVE
+
+
+def test_stuck_pair_is_tolerated_only_if_it_ends_with_quorum() -> None:
+    def simulate(case: Case) -> RunSummary:
+        if len(case.hits) < 2:
+            return succeed(case)
+        return replace(get_stuck(case), ends_without_quorum=case.hits[1].step == 3)
+
+    result = run_gate(simulate)
+    assert [failure.shortest_run.ends_without_quorum for failure in result.failures] == [True]
+    assert (result.exempt_runs, result.exempt_runs_without_quorum) == (1, 0)
+
+
+def test_run_is_not_counted_if_its_control_run_is_interrupted() -> None:
+    def interrupt(_stage: str, _run: RunSummary) -> str:
+        raise Halted
+
+    result = run_gate(stall_at_first_steps, find_exemption=interrupt)
+    assert (result.runs, result.exempt_runs, result.failures) == (ALL_RUNS - 4, 0, ())
+
+
+def test_failure_is_reported_with_run_that_also_fails_in_new_lab() -> None:
+    def repeat(case: Case) -> RunSummary:
+        return get_stuck(case) if case.hits[0].node == "b" else succeed(case)
+
+    (failure,) = run_gate(stall_at_first_steps, repeat=repeat).failures
+    assert repeat(failure.shortest_run.case).has_failed
+
+
+def test_gate_is_inconclusive_if_no_failure_recurs_in_new_lab() -> None:
+    result = run_gate(stall_at_first_steps, repeat=succeed)
+    assert (result.verdict, result.failures, result.unrepeatable_runs) == (INCONCLUSIVE, (), 4)
+
+
+@pytest.mark.parametrize("limit", ["budget", "runs"])
+@pytest.mark.parametrize(
+    ("required", "allowed_runs", "reached"),
+    [(None, 24, LESS), (FIRST_ROUND, 24, FIRST_ROUND), (FIRST_ROUND, 2 + STEPS, LESS), (ALL, ALL_RUNS, ALL)],
+)
+def test_required_coverage_is_reached_if_it_fits_in_limit(
+    limit: str, required: str | None, allowed_runs: int, reached: str
+) -> None:
+    cases: list[Case] = []
+
+    def simulate(case: Case) -> RunSummary:
+        cases.append(case)
+        return succeed(case)
+
+    # The clock advances by one second per run.
+    settings = GateSettings(budget=None, clock=lambda: len(cases), min_coverage=required)
+    result = run_gate(simulate, replace(settings, **{limit: allowed_runs}))
+    assert result.coverage_level == reached
+    assert result.verdict == (PASSED if required in (None, reached) else INCONCLUSIVE)
+    assert len(cases) == len(set(cases))
