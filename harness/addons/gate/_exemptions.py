@@ -12,9 +12,11 @@ from functools import cache
 
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
+from harness.procedures.request import PlanRequest
+from harness.procedures.steps import Sleep
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.control_run import Controls, comparable_size, idle_cluster_case
+from harness.rehearsal.control_run import READ_ONLY_PLAN, Controls, comparable_size
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.faults.context import OUT
@@ -26,6 +28,8 @@ ExemptionCheck = Callable[[str, RunSummary], str]
 
 PAIR_NEEDS_REPAIR = "a run with two faults is allowed to need manual repair"
 PAIR_LOSES_QUORUM = "the same two faults also leave an idle cluster without quorum"
+_WAITING_PLAN = replace(READ_ONLY_PLAN, steps=(*READ_ONLY_PLAN.steps, Sleep(single_run.RETRY_DELAY)))
+"""The plan of a control run with two faults. It waits, so that a crashed server is not mistaken for a lost one."""
 
 
 def find_pair_exemption(stage: str, run: RunSummary) -> str:
@@ -103,5 +107,6 @@ def _generate_pair_controls(run: RunSummary) -> Iterator[Case]:
     targets = dict.fromkeys(hit.node for hit in hits if hit.node)
     nodes = {target: spec.node_names()[index % members] for index, target in enumerate(targets)}
     faults = tuple(PlannedFault(1, Position.BEFORE, hit.trouble, nodes.get(hit.node, "")) for hit in hits)
+    request = PlanRequest(_WAITING_PLAN.procedure, _WAITING_PLAN.verb, "", given=_WAITING_PLAN)
     for move_leader in (False, True)[:members]:
-        yield replace(idle_cluster_case(spec, faults[0].trouble, faults[0].node, move_leader=move_leader), hits=faults)
+        yield Case(request, spec, faults, moved=move_leader)

@@ -32,6 +32,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
+from harness.procedures.planning._step_checks import find_permanent_refusals
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.rehearsal import rebind
@@ -312,8 +313,8 @@ def subject_from_saved_plan(
 
     Raise :class:`BadInput` if the plan was refused when it was saved, or if the gate does not support its operation.
     """
-    if plan.refusals:
-        check = plan.refusals[0]
+    if refusals := find_permanent_refusals(plan):
+        check = refusals[0]
         why = f"{check.id}: {check.seen}"
         raise BadInput(f"{name} was refused when it was saved", why=why, todo="fix the problem, then plan again")
     if plan.verb not in (*OPERATIONS_BY_PROCEDURE["guarded"], PlanVerb.REPAIR):

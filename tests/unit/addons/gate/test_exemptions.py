@@ -10,14 +10,15 @@ import pytest
 from harness.addons.gate._exemptions import PlanExemptions
 from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import gate_plan
-from harness.addons.gate.result import FAILED
+from harness.addons.gate.result import is_failed_run
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.gate.script_stages import gate_program
+from harness.addons.gate.stages import select_applicable_clusters
 from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -97,15 +98,14 @@ def test_script_failure_is_exempt_only_if_fault_causes_it_without_script() -> No
 
 
 @pytest.mark.slow
-def test_gate_fails_plan_that_keeps_old_files_of_new_node() -> None:
+def test_plan_that_keeps_old_files_of_new_node_fails_on_one_gate_cluster() -> None:
     (guarded,) = built_in_subjects("guarded:add", (2,))
     plan = guarded.plan(guarded.select_clusters()[0])[0]
     edited = replace(plan, steps=tuple(step for step in plan.steps if not isinstance(step, steps.ClearFiles)))
     subject = Subject("plan.json", "add", file="plan.json", member_counts=(2,), saved_plan=(edited, ()))
-    result = gate_plan(subject, replace(SINGLE_RUN, runs=25))
-    fault_free = [failure for failure in result.failures if "calm" in failure.stages]
-    assert result.verdict == FAILED
-    assert [bool(failure.variant.node_with_old_files) for failure in fault_free] == [True]
+    variants, _ = select_applicable_clusters(subject, VERSION_PROFILES[:1])
+    failed = [variant for variant in variants if is_failed_run(single_run.run(subject.case(variant)), variant)]
+    assert [bool(variant.node_with_old_files) for variant in failed] == [True]
 
 
 @pytest.mark.slow

@@ -28,6 +28,7 @@ from tests.support.messages import numbers_in
 SMALL, LARGE = ({variant.members: variant for variant in SUBJECT.select_clusters()}[size] for size in (3, 5))
 REQUEST = PlanRequest("guarded", "remove", "old")
 STEPS = 10
+NO_LIMIT = GateSettings(budget=None)
 Simulator = Callable[[Case], RunSummary]
 
 
@@ -77,7 +78,7 @@ def stall_at_first_steps(case: Case) -> RunSummary:
 
 def run_gate(
     simulate: Simulator,
-    settings: GateSettings = GateSettings(budget=None),
+    settings: GateSettings = NO_LIMIT,
     find_exemption: ExemptionCheck = find_pair_exemption,
     repeat: Simulator | None = None,
 ) -> GateResult:
