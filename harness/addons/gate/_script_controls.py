@@ -1,4 +1,4 @@
-"""Summarize the runs of scripts and runbooks for the gate, and decide for each failed run whether it is exempt."""
+"""Decide for each failed run of a script or runbook whether it is exempt from failing the gate."""
 
 from __future__ import annotations
 
@@ -7,24 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.addons.gate._exemptions import PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
+from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
-from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
+from harness.addons.runbooks.execution.script_run import INTERPRETED
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import is_same_failure
-from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
+from harness.rehearsal.single_run import RunSummary
 
 _IDLE_SCRIPT = Script(Path("control.sh"), data=b"#!/bin/bash\nsleep 1\n", way=INTERPRETED)
-
-
-def summarize_script_run(case: Case, result: ScriptRun) -> RunSummary:
-    """Return the summary of a script's run. A write stall above the limit makes the run stuck."""
-    summary = result.summary(case)
-    if not all(result.judged.end.leaders.values()):
-        summary = replace(summary, ends_without_quorum=True)
-    if result.stall is None:
-        return summary
-    return replace(summary, verdict=Verdict.STUCK, reasons=(f"{result.stall[1]} (limit: {MAX_STALL_SECONDS:.0f} s)",))
 
 
 class ScriptExemptions:

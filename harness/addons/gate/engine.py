@@ -43,6 +43,7 @@ from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
+from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.receipt import ALL, INTERRUPTED
@@ -116,7 +117,7 @@ def gate_plan(
         run_baseline = make_baseline_runner(baseline)
         add_baseline_runs(result, runs.counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
     counted = []
-    for failure in result.failures:
+    for failure in _name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)
         counted.append(replace(explained, line=_find_cause_line(subject, explained)))
     counted[: settings.max_real_replays] = [
@@ -138,6 +139,18 @@ def gate_plan(
         failures=failures,
         exposures=find_exposures(runs.all_runs),
     )
+
+
+def _name_ovs_bugs(
+    failures: Sequence[FailureMode], run: Callable[[Case], RunSummary], should_stop: Callable[[], bool]
+) -> list[FailureMode]:
+    """Return ``failures``, and add the known OVS bug that causes it to each failure that reports show in full."""
+    named = list(failures)
+    with suppress(Halted), allow_interruption():
+        for index, failure in enumerate(failures[:MAX_DETAILED_FAILURES]):
+            if not should_stop():
+                named[index] = replace(failure, ovs_bug=explain_ovs_bug(failure.shortest_run, run))
+    return named
 
 
 def _runbook_names(subject: Subject, variant: ClusterVariant) -> RunbookNames:

@@ -75,6 +75,8 @@ class FailureMode:
 
     The messages show the user's node names, but a replay shows the simulated ones. The note is "" if they are the same.
     """
+    ovs_bug: str = ""
+    """A description of the known OVS bug that causes the shortest run to fail, or ""."""
 
     @property
     def is_confirmed(self) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from math import inf
 from pathlib import Path
 
+from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
@@ -393,8 +394,8 @@ def summarize_run(ran: ScriptRun) -> str:
 def run_script_once(script: Script, case: Case, words: ReplayArguments, form: str) -> tuple[str, ExitCode]:
     """Run ``case`` once, and return the formatted event log and the exit code."""
     result = script.run(case, never)
-    summary = result.summary(case)
-    code = ExitCode.FAILED if result.failures else ExitCode.OK
+    summary = summarize_script_run(case, result)
+    code = ExitCode.FAILED if summary.reasons else ExitCode.OK
     if form == "json":
         return dump(summary_data(summary, words)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]

@@ -21,11 +21,19 @@ from harness.addons.gate._baseline import (
     merge_step_changes,
 )
 from harness.addons.gate._script_baseline import ProgramBaseline
-from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
+from harness.addons.gate._script_controls import ScriptExemptions
+from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant, old_files_variants
-from harness.addons.gate.engine import GateProgressCallback, GateSettings, StageRun, StageRunner, replay_on_real_servers
+from harness.addons.gate.engine import (
+    GateProgressCallback,
+    GateSettings,
+    StageRun,
+    StageRunner,
+    _name_ovs_bugs,
+    replay_on_real_servers,
+)
 from harness.addons.gate.result import FAILED, FailureMode, GateResult
 from harness.addons.gate.script_campaign import (
     FAULTS,
@@ -328,13 +336,18 @@ class _ScriptRunner:
         return replace(
             result,
             findings=tuple(dict.fromkeys(filter(None, waits))),
-            failures=tuple(map(self._with_cause, result.failures)),
+            failures=tuple(
+                map(self._with_cause, _name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
+            ),
             incomplete_reason="" if self._has_failed and not self._settings.should_stop() else result.incomplete_reason,
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others
             else self.first.way,
         )
+
+    def _run(self, case: Case) -> RunSummary:
+        return summarize_script_run(case, self._script.run(case, self._settings.should_stop))
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
         settings, first = self._settings, (next(cases), self.first)

@@ -74,6 +74,7 @@ from harness.cli.output import (
     write_atomically,
 )
 from harness.cluster import Versions
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
@@ -181,7 +182,11 @@ class GateOptions(OptionGroup):
     metavar="v1.13.15",
     help="Test only this Kube-OVN release. Default: one release for each version of its start script.",
 )
-@shared_option("--ovs", metavar="3.1", help="Test only this OVS release. Default: 3.1, 3.5 and the newest.")
+@shared_option(
+    "--ovs",
+    metavar="3.1",
+    help="Test only this OVS release. Default: the one that --kube-ovn ships, or else 3.1, 3.5.4 and the newest.",
+)
 @click.option(
     "--time-budget",
     metavar="60s|all",
@@ -307,9 +312,12 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     uses_original_releases = options.mutants or any(
         Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects
     )
+    releases = options.cluster
+    if options.kube_ovn and not options.ovs and not uses_original_releases:
+        releases = replace(releases, ovs=ovs_patch_release(options.kube_ovn) or None)
     profiles = tuple(
         {
-            selected_versions(options.cluster, row): 0
+            selected_versions(releases, row): 0
             for row in (VERSION_PROFILES if uses_original_releases else CURRENT_PROFILES)
         }
     )
@@ -359,9 +367,10 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     with stop_on_signals() as stop:
         settings = replace(settings, should_stop=stop)
         for gate_input in inputs:
-            results += gate_input.run_gate(
-                settings if user_cluster or options.kube_ovn else gate_input.with_mentioned_release(settings), baseline
-            )
+            selected = settings
+            if not user_cluster and not options.kube_ovn:
+                selected = gate_input.with_mentioned_release(settings, keep_ovs=bool(options.ovs))
+            results += gate_input.run_gate(selected, baseline)
             if stop.signal_received:
                 break
     _write_reports(results, [], options)
@@ -408,8 +417,11 @@ class _GateInput:
             f"the baseline has no procedure to {candidate.verb} a node", todo="pass a different baseline to --against"
         )
 
-    def with_mentioned_release(self, settings: GateSettings) -> GateSettings:
-        """Return ``settings`` with the Kube-OVN release that the file mentions, if it mentions exactly one."""
+    def with_mentioned_release(self, settings: GateSettings, *, keep_ovs: bool) -> GateSettings:
+        """Return ``settings`` with the Kube-OVN release that the file mentions, if it mentions exactly one.
+
+        Also select the OVS release that it ships, unless ``keep_ovs`` is set.
+        """
         if self.rejected is not None:
             return settings
         text = (self.program or self.subjects[0]).data.decode(errors="replace")
@@ -420,9 +432,9 @@ class _GateInput:
             return settings
         release = f"v{releases.pop()}"
         print_message(f"on: Kube-OVN {release}, which the file mentions; use --kube-ovn to test another release")
-        return replace(
-            settings, profiles=tuple({replace(profile, kube_ovn=release): 0 for profile in settings.profiles})
-        )
+        ovs = "" if keep_ovs else ovs_patch_release(release)
+        profiles = (replace(profile, kube_ovn=release, ovs=ovs or profile.ovs) for profile in settings.profiles)
+        return replace(settings, profiles=tuple(dict.fromkeys(profiles)))
 
     def run_gate(self, settings: GateSettings, baseline: _GateInput | None = None) -> list[GateResult]:
         """Run the gate on this argument. Raises :class:`BadInput` if it can be neither run nor parsed."""

@@ -51,11 +51,12 @@ def gate_page(results: Sequence[GateResult]) -> Page:
                 result.subject.file and failure.line
             )
             title = f"{label}{line}{failure.verdict.value}: {format_violation(failure.shortest_run.reasons[0])}"
+            details = (format_frequency(failure), failure.ovs_bug, failure.lab_nodes, failure.replay_skip_reason)
             runs.append(
                 ReportRun(
                     title,
                     _failure_timelines(result, failure),
-                    "; ".join(filter(None, (format_frequency(failure), failure.lab_nodes, failure.replay_skip_reason))),
+                    "; ".join(filter(None, details)),
                 )
             )
     stage_results = [(result.subject.label, stage) for result in results for stage in result.stages]

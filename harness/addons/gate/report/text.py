@@ -223,7 +223,8 @@ def format_failure_headline(failure: FailureMode) -> str:
         if failure.release
         else ""
     )
-    return f"{failure.verdict.value}: {reason}; {format_frequency(failure)}{only}"
+    ovs_bug = f"; OVS bug: {failure.ovs_bug}" if failure.ovs_bug else ""
+    return f"{failure.verdict.value}: {reason}; {format_frequency(failure)}{only}{ovs_bug}"
 
 
 def format_frequency(failure: FailureMode) -> str:
@@ -362,6 +363,7 @@ def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
         "shape": cluster_variant_data(failure.variant),
         "file": failure.file or result.subject.file or None,
         "line": failure.line or None,
+        "ovsBug": failure.ovs_bug or None,
         "excuse": failure.exemption_reason or None,
         **summary_data(failure.shortest_run, _replay_arguments(result, failure.shortest_run.case)),
         "onRealServers": summary_data(failure.real_server_run, _replay_arguments(result, failure.real_server_run.case))

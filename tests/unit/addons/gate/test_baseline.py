@@ -20,7 +20,7 @@ from harness.addons.gate.report.text import format_gate_report, gate_data
 from harness.addons.gate.result import FAILED, GateResult
 from harness.addons.gate.stages import generate_single_fault_cases, select_gate_faults
 from harness.addons.gate.subject import Subject, built_in_subjects
-from harness.errors import BadInput, ExitCode
+from harness.errors import BadInput
 from harness.procedures import steps
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
@@ -28,7 +28,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.report.page import render
 from tests.support.cli import ovnswap
 from tests.support.gate import SINGLE_RUN
-from tests.support.paths import ROOT, RUNBOOKS_DIR
+from tests.support.paths import RUNBOOKS_DIR
 
 (GUARDED,) = built_in_subjects("guarded:remove", (3,))
 VARIANTS = GUARDED.select_clusters(VERSION_PROFILES[:1])
@@ -104,23 +104,19 @@ def test_baseline_that_applies_to_no_cluster_is_rejected() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("path", "dropped"),
-    [
-        (RUNBOOKS_DIR / "operators/replace.zh.md", "backup"),
-        (ROOT / "tests/data/scripts/add_by_hand.sh", "rollout status d"),
-    ],
-    ids=["runbook", "program"],
-)
-def test_script_differs_from_baseline_only_if_edited(tmp_path: Path, path: Path, dropped: str) -> None:
+@pytest.mark.parametrize("name", ["replace.zh.md", "helm-add.sh"])
+def test_script_differs_from_baseline_only_if_backups_are_dropped(tmp_path: Path, name: str) -> None:
+    path = RUNBOOKS_DIR / "operators" / name
     lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
     edited = tmp_path / path.name
-    for kept, is_same in ((lines, True), ([line for line in lines if dropped not in line], False)):
+    for kept, is_same in ((lines, True), ([line for line in lines if "backup" not in line], False)):
         edited.write_text("".join(kept), encoding="utf-8")
         result = ovnswap("gate", str(edited), "--against", str(path), *QUICK, "-o", "json")
         (subject,) = json.loads(result.stdout)["subjects"]
         assert subject["against"]["comparedRuns"]
-        assert (result.exit_code == ExitCode.OK, not subject["against"]["stepChanges"]) == (is_same, is_same)
+        assert (not subject["against"]["stepChanges"], subject["against"]["worse"]) == (is_same, [])
+        errors = {finding["rule"] for finding in subject["findings"] if finding["level"] == "error"}
+        assert ("BACKUP-LATE" not in errors) is is_same
 
 
 @pytest.mark.slow

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from harness.addons.gate._exemptions import PlanExemptions
-from harness.addons.gate._script_controls import ScriptExemptions, summarize_script_run
+from harness.addons.gate._script_controls import ScriptExemptions
+from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.result import is_failed_run
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
@@ -24,7 +25,7 @@ from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.worker_pool import never
 from tests.support.gate import SINGLE_RUN
-from tests.support.paths import ROOT
+from tests.support.paths import RUNBOOKS_DIR
 
 FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 THREE_MEMBERS = ClusterSpec(members=3, spares=1)
@@ -109,9 +110,9 @@ def test_plan_that_keeps_old_files_of_new_node_fails_on_one_gate_cluster() -> No
 
 
 @pytest.mark.slow
-def test_gate_fails_program_that_keeps_old_files_of_new_node() -> None:
-    path = ROOT / "tests/data/scripts/add_by_hand.sh"
-    result = gate_program(
-        Subject.program(str(path), path.read_bytes(), THREE_MEMBERS, ()), replace(SINGLE_RUN, runs=12)
-    )
+def test_gate_fails_program_that_keeps_old_files_of_new_node(tmp_path: Path) -> None:
+    text = (RUNBOOKS_DIR / "operators/replace.zh.md").read_text(encoding="utf-8")
+    (path := tmp_path / "replace.md").write_text(text.replace("ssh sh-m4 rm", "ssh sh-m4 ls"), encoding="utf-8")
+    subject = Subject.program(str(path), path.read_bytes(), THREE_MEMBERS, ())
+    result = gate_program(subject, replace(SINGLE_RUN, runs=12))
     assert [bool(failure.variant.node_with_old_files) for failure in result.failures] == [True]

@@ -45,6 +45,7 @@ from tests.support.documented_runbooks import build_page
 from tests.support.gate import OLD_NODE, SINGLE_RUN, UPSTREAM, exported, upstream
 from tests.support.lint_samples import ADD_RUNBOOK
 from tests.support.messages import mentions, numbers_in
+from tests.support.paths import RUNBOOKS_DIR
 from tests.support.runbook_samples import SCRIPT
 
 
@@ -73,7 +74,7 @@ def test_cluster_variants_cover_every_size_role_and_version(verb: str) -> None:
     for size in MEMBER_COUNTS_BY_OPERATION[verb]:
         parts = {(variant.target_role, variant.has_moved_leader) for variant in variants if variant.members == size}
         assert len(parts) == (2 if verb == "add" else 4)
-    assert {versions.ovs for versions in VERSION_PROFILES} == {"3.1", "3.5", "newest"}
+    assert {versions.ovs for versions in VERSION_PROFILES} == {"3.1", "3.5.4", "newest"}
     assert {versions.kubernetes for versions in VERSION_PROFILES} >= {(1, 20), (1, 22)}
 
 
@@ -362,6 +363,30 @@ def test_replay_command_selects_same_procedure(tmp_path: Path) -> None:
     replayed = ovnswap(*shlex.split(lines[position].partition("replay: ovnswap ")[2]))
     assert " --verb add " in lines[position]
     assert all(line.strip() in replayed.stdout for line in lines[position - 6 : position - 1])
+
+
+@pytest.mark.slow
+def test_replay_command_fails_if_script_stalls_writes() -> None:
+    path = RUNBOOKS_DIR / "operators" / "helm-add.sh"
+    result = ovnswap("gate", str(path), "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
+    (failure,) = json.loads(result.stdout)["subjects"][0]["stories"]
+    replayed = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
+    assert (replayed.exit_code, json.loads(replayed.stdout)["verdict"]) == (1, failure["verdict"])
+
+
+@pytest.mark.slow
+def test_gate_names_ovs_bug_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.addons.gate.engine.explain_ovs_bug", lambda *_: "a known bug")
+    result = gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
+    assert "a known bug" in "\n".join(format_gate_report([result]))
+    assert gate_data([result])["subjects"][0]["stories"][0]["ovsBug"] == "a known bug"
+
+
+@pytest.mark.slow
+def test_kube_ovn_option_selects_its_ovs_release() -> None:
+    options = ("--members", "3", "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
+    result = ovnswap("gate", "guarded:remove", "--kube-ovn", "v1.16.2", *options)
+    assert {shape.rpartition(" ")[2] for shape in json.loads(result.stdout)["subjects"][0]["shapes"]} == {"3.5.4"}
 
 
 def test_force_color_does_not_enable_cursor_movement() -> None:
