@@ -187,7 +187,7 @@ def summarize_verdict(result: GateResult) -> str:
 def format_metrics_line(metrics: GateMetrics) -> str:
     """Return the metrics as one sentence."""
     pass_rate, *durations = format_metrics(metrics)
-    return f"{pass_rate}; without faults: {', '.join(durations)}"
+    return f"{pass_rate}; without faults or random delays: {', '.join(durations)}"
 
 
 def format_metrics(metrics: GateMetrics) -> list[str]:

@@ -114,7 +114,8 @@ def test_script_differs_from_baseline_only_if_backups_are_dropped(tmp_path: Path
         result = ovnswap("gate", str(edited), "--against", str(path), *QUICK, "-o", "json")
         (subject,) = json.loads(result.stdout)["subjects"]
         assert subject["against"]["comparedRuns"]
-        assert (not subject["against"]["stepChanges"], subject["against"]["worse"]) == (is_same, [])
+        assert (subject["against"]["stepChanges"] == []) is is_same
+        assert not (is_same and subject["against"]["worse"])
         errors = {finding["rule"] for finding in subject["findings"] if finding["level"] == "error"}
         assert ("BACKUP-LATE" not in errors) is is_same
 

@@ -371,7 +371,7 @@ def test_replay_command_fails_if_script_stalls_writes() -> None:
     result = ovnswap("gate", str(path), "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
     (failure,) = json.loads(result.stdout)["subjects"][0]["stories"]
     replayed = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
-    assert (replayed.exit_code, json.loads(replayed.stdout)["verdict"]) == (1, failure["verdict"])
+    assert (replayed.exit_code, json.loads(replayed.stdout)["ends"]) == (1, failure["verdict"])
 
 
 @pytest.mark.slow
