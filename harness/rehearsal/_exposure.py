@@ -14,7 +14,7 @@ from harness.cluster.health import margin
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Inconclusive, Interrupted, StepFailed
 from harness.procedures.request import build_plan
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, Position
 from harness.rehearsal.faults.context import LEADER, MEMBER
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search._tolerance_log import Period, ToleranceLog
@@ -40,12 +40,14 @@ class Exposure:
         members: The number of members before the first step.
         sufficient_members: The smallest initial number of members that would always tolerate a failure, if as many
             members were down at a time as in this run. It is None if no number is sufficient.
+        step_noun: What the step numbers count, which is "change" for a script.
     """
 
     steps: tuple[ExposedStep, ...]
     is_permanent: bool
     members: int
     sufficient_members: int | None
+    step_noun: str = "step"
 
     @property
     def seconds(self) -> float:
@@ -73,12 +75,18 @@ def measure_exposure(case: Case) -> Exposure:
             raise KeyboardInterrupt from None
         except (StepFailed, Inconclusive):
             has_finished = False
-    periods = log.periods
-    if not periods:
+    if not log.periods:
         return Exposure((), False, case.spec.members, case.spec.members)
-    members = max(len(standing.members) for standing in periods[0].standings) or case.spec.members
-    # A recovery and a restore bootstrap the cluster from one server, whatever its size.
     is_rebuilt = case.wanted.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE)
+    return summarize_periods(log.periods, has_finished=has_finished, is_rebuilt=is_rebuilt)
+
+
+def summarize_periods(periods: Sequence[Period], *, has_finished: bool, is_rebuilt: bool) -> Exposure:
+    """Return the exposure of a run with at least one period.
+
+    ``is_rebuilt`` indicates that the procedure bootstraps the cluster from one server, whatever its size.
+    """
+    members = max(len(standing.members) for standing in periods[0].standings)
     missing = None if is_rebuilt else _count_missing_members(periods)
     return Exposure(
         steps=_exposed_steps(periods),
@@ -152,4 +160,7 @@ def _is_single_fault_at_zero_tolerance(summary: RunSummary) -> bool:
     # With partial healing, every fault lasts until the end of the run, so its duration says nothing about the step.
     if len(summary.case.hits) != 1 or summary.case.core or summary.verdict is Verdict.VOID:
         return False
+    if not summary.moments:  # The runs of a script do not record the state at the time of the fault.
+        hit = summary.case.hits[0]
+        return hit.position is Position.TOLERANCE and hit.tolerance == 0 and bool(hit.node)
     return any(context.tolerance == 0 and context.role in (LEADER, MEMBER) for context in summary.moments)

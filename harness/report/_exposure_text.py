@@ -22,16 +22,16 @@ def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = 
     """
     if exposure is None or not exposure.steps:
         return []
-    steps = _format_steps([step.number for step in exposure.steps])
+    steps = _format_steps([step.number for step in exposure.steps], exposure.step_noun)
     when = f"no fault tolerance for {exposure.seconds:.0f} s in {steps}"
     if exposure.is_permanent:
-        when += ", and after the change"
+        when += ", and still none at the end"
     if cluster:
         when += f", on {cluster}"
     return [("exposure", when), ("cost", _describe_cost(cost)), ("members", _describe_members(exposure))]
 
 
-def _format_steps(numbers: Sequence[int]) -> str:
+def _format_steps(numbers: Sequence[int], noun: str) -> str:
     """Format ascending step numbers, for example as ``steps 6, 9-11``."""
     ranges: list[list[int]] = []
     for number in numbers:
@@ -40,7 +40,7 @@ def _format_steps(numbers: Sequence[int]) -> str:
         else:
             ranges.append([number])
     labels = [f"{steps[0]}-{steps[-1]}" if len(steps) > 1 else str(steps[0]) for steps in ranges]
-    return f"{'steps' if len(numbers) > 1 else 'step'} {', '.join(labels)}"
+    return f"{noun + 's' if len(numbers) > 1 else noun} {', '.join(labels)}"
 
 
 def _describe_cost(cost: FailureCost) -> str:

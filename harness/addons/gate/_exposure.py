@@ -1,12 +1,13 @@
-"""Measure a plan's exposure (:mod:`harness.rehearsal._exposure`) for each cluster size that the gate has tested."""
+"""Measure a procedure's exposure (:mod:`harness.rehearsal._exposure`) for each tested cluster size."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.rehearsal._exposure import Exposure, FailureCost, measure_exposure
+from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 
 
@@ -19,10 +20,14 @@ class ClusterExposure:
     cost: FailureCost
 
 
-def find_exposures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterExposure, ...]:
+def find_exposures(
+    runs: Sequence[tuple[str, ClusterVariant, RunSummary]],
+    measure: Callable[[Case], Exposure | None] = measure_exposure,
+) -> tuple[ClusterExposure, ...]:
     """Return the longest exposure for each cluster size that has one. ``runs`` has (stage, cluster, result) tuples.
 
-    Only clusters on which the plan finished without faults and without pauses are considered.
+    Only clusters on which the procedure finished without faults and without pauses are considered. ``measure`` returns
+    the exposure of such a run.
     """
     longest: dict[int, tuple[ClusterVariant, RunSummary]] = {}
     costs: dict[int, FailureCost] = {}
@@ -35,8 +40,9 @@ def find_exposures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tu
             previous = longest.get(variant.members)
             if previous is None or summary.at_zero > previous[1].at_zero:
                 longest[variant.members] = variant, summary
-    exposures = [
-        ClusterExposure(variant, measure_exposure(summary.case), costs[members])
-        for members, (variant, summary) in sorted(longest.items())
-    ]
-    return tuple(item for item in exposures if item.exposure.steps)
+    exposures = []
+    for members, (variant, summary) in sorted(longest.items()):
+        exposure = measure(summary.case)
+        if exposure is not None and exposure.steps:
+            exposures.append(ClusterExposure(variant, exposure, costs[members]))
+    return tuple(exposures)

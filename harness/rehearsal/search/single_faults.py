@@ -12,7 +12,6 @@ import hashlib
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
-from itertools import groupby
 
 from harness.cluster import DATABASES, ClusterView
 from harness.errors import Inconclusive, Interrupted, StepFailed
@@ -21,7 +20,7 @@ from harness.procedures.request import build_plan
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import NamedFault, first_in_node_ips
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.search._tolerance_log import Period, ToleranceLog
+from harness.rehearsal.search._tolerance_log import ToleranceLog, find_tolerance_drops
 from harness.runner import Pace, Progress, Runner
 
 
@@ -87,25 +86,18 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
             raise KeyboardInterrupt from None
         except (StepFailed, Inconclusive):
             pass
-    points += _lowest_tolerance_points(log.periods, plan)
+    points += _lowest_tolerance_points(log, plan)
     return sorted(points, key=lambda point: (point.step, point.position is Position.AFTER))
 
 
-def _lowest_tolerance_points(periods: Sequence[Period], plan: Plan) -> list[InjectionPoint]:
-    """Return a point for each step whose fault tolerance falls below its value at the start of the step.
-
-    The targets are the running members of the weaker database, because only their failure lowers the tolerance further.
-    """
+def _lowest_tolerance_points(log: ToleranceLog, plan: Plan) -> list[InjectionPoint]:
+    """Return a point for each step whose fault tolerance falls below its value at the start of the step."""
     points = []
-    for _, group in groupby(periods, key=lambda period: period.step):
-        step_periods = list(group)
-        lowest = min(step_periods, key=lambda period: period.tolerance)
-        if lowest is step_periods[0]:
-            continue
-        weaker = min(lowest.standings, key=lambda standing: standing.margin)
-        running = {lowest.view.name_at(host) for host in weaker.live.intersection(weaker.members)}
-        nodes = tuple((node, roles) for node, roles in find_node_roles(lowest.view, plan) if node in running)
-        points.append(InjectionPoint(lowest.step, lowest.title, Position.TOLERANCE, nodes, lowest.tolerance))
+    for period in find_tolerance_drops(log.periods):
+        view = log.views[period]
+        critical = {view.name_at(host) for host in period.critical_hosts}
+        nodes = tuple((node, roles) for node, roles in find_node_roles(view, plan) if node in critical)
+        points.append(InjectionPoint(period.step, period.title, Position.TOLERANCE, nodes, period.tolerance))
     return points
 
 
