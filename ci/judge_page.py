@@ -172,6 +172,7 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
             "without": round(baseline.without),
         },
         "worst": {name: round(worst.seconds) for name, worst in tally.worst.items()},
+        "atZeroTolerance": {"runs": tally.exposure_cost.runs, "withoutQuorum": tally.exposure_cost.quorum_losses},
         "failing": [_serialize_failure(failure) for failure in tally.failures],
         "laidWays": [
             {

@@ -38,8 +38,8 @@ class Exposure:
     Attributes:
         is_permanent: Whether the cluster still cannot tolerate a failure after the last step.
         members: The number of members before the first step.
-        sufficient_members: The smallest initial number of members that would always tolerate a failure, if as many
-            members were down at a time as in this run. It is None if no number is sufficient.
+        sufficient_members: The initial number of members with which the same steps would always tolerate a
+            failure, or None if no number is sufficient. A different order of steps may need fewer members.
         step_noun: What the step numbers count, which is "change" for a script.
     """
 

@@ -10,7 +10,9 @@ from ci.judge_page import EVIDENCE_PAGE, build_row, update_readme_table
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.faults.catalogue import get_fault
+from harness.rehearsal.search.single_faults import find_injection_points, single_faults
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.paths import ROOT
 
@@ -38,6 +40,16 @@ def test_metrics_row_counts_only_runs_whose_fault_had_effect_and_has_replay_comm
     assert (row["counted"], row["runs"], row["nodes"]) == (1, 2, 3)
     for failure in row["failing"]:
         assert failure["replay"].startswith(f"ovnswap rehearse remove {OLD_NODE} --procedure documented")
+
+
+@pytest.mark.slow
+def test_metrics_row_counts_quorum_loss_of_surviving_run() -> None:
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1))
+    points = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE]
+    summary, tally = single_run.run(single_faults(case, points, [get_fault("restart")])[0]), RehearsalTally()
+    tally.add(summary)
+    row = build_row(summary, tally, 1, "")
+    assert (row["survived"], row["atZeroTolerance"]) == (1, {"runs": 1, "withoutQuorum": 1})
 
 
 @pytest.mark.parametrize("verb", ["remove", "add"])
