@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from harness.addons.cmdline._other_workloads import find_other_workloads
 from harness.addons.cmdline.normalize import normalize_command
 
 _HARMLESS_PROGRAMS = frozenset(
@@ -34,7 +35,9 @@ _KUBECTL_PATTERNS = (
     r"(?:.* )?--dry-run(?:=(?:client|server))?\b.*",
     r"wait (?!.*Ready=false).*--for[= ](?:delete|(?:condition=)?(?:Ready|Available|Initialized))\b.*",
     r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # Waiting for an unrelated workload.
-    r"(?:scale|rollout restart) \S+[ /]kube-ovn-(?:monitor|pinger)\b.*",
+    # These Kube-OVN workloads have no address list, so restarting them does not affect a membership change.
+    r"(?:scale|rollout restart) \S+[ /]kube-ovn-(?:cni|monitor|pinger)\b(?!.*ov[ns]).*",
+    r"delete (?:pods?|po) (?:-l ?|--selector[= ])app=kube-ovn-(?:cni|monitor|pinger)(?: --\S+)*",
     r"taint (?:nodes?|no)\b.*",  # Taints have no effect, because ovn-central's pods tolerate all of them.
     # Deleting a single pod of another application, or a single ovs-ovn or kube-ovn pod.
     r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",
@@ -72,6 +75,8 @@ def is_irrelevant_command(argv: list[str]) -> bool:
     text = " ".join(normalize_command(argv))
     if _SIDE_EFFECT_PATTERN.match(text):
         return False
+    if argv[0] == "kubectl" and find_other_workloads(argv[1:]) is not None:
+        return True
     return argv[0] in _HARMLESS_PROGRAMS or _IRRELEVANT_COMMAND.fullmatch(text) is not None
 
 

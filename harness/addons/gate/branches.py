@@ -17,7 +17,13 @@ from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED, WILL_FAIL, build_line_finding
 from harness.addons.runbooks.tracer import find_script_branches
-from harness.addons.runbooks.unreached import ChangingCommand, Effect, find_changing_commands, find_effects
+from harness.addons.runbooks.unreached import (
+    ChangingCommand,
+    Effect,
+    advise_reaching,
+    find_changing_commands,
+    find_effects,
+)
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.worker_pool import never
@@ -116,7 +122,7 @@ def check_branches(
                 pending = [command for command in pending if command not in reached]
                 reached_on.append(broken.description)
                 findings += [_report_harm(path, command, broken, harm) for command in reached if harm]
-    findings += [_report_unreached(path, command) for command in pending]
+    findings += [_report_unreached(path, command, arguments) for command in pending]
     return BranchReport(tuple(findings), tuple(reached_on))
 
 
@@ -156,10 +162,6 @@ def _report_harm(path: Path, command: ChangingCommand, broken_cluster: BrokenClu
     )
 
 
-def _report_unreached(path: Path, command: ChangingCommand) -> LintFinding:
-    fix = (
-        "select this branch with arguments after --, or copy it to a separate file and check that file"
-        if command.is_selected
-        else f"check this target by name: ovnswap gate {path} -- TARGET"
-    )
+def _report_unreached(path: Path, command: ChangingCommand, arguments: Sequence[str]) -> LintFinding:
+    fix = advise_reaching(path, command, arguments)
     return build_line_finding(NOT_REACHED, *_locate_command(path, command), command.text[:160], fix)

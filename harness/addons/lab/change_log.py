@@ -14,7 +14,7 @@ from harness.addons.lab.protocols import LabCluster
 
 _READ_ONLY_EXEC = re.compile(
     r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
-    r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|(ls|cat|test|\[|ovsdb-server) )",
+    r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|ovsdb-client (-\S+ )*wait |(ls|cat|test|\[|ovsdb-server) )",
     re.DOTALL,
 )
 

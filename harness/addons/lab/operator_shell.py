@@ -16,6 +16,7 @@ from typing import Any
 from fake_kube.api_errors import Refusal
 from harness.addons.cmdline import kubectl_options as kubectl
 from harness.addons.cmdline.normalize import split_by_target
+from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.kube.objects import LabObjects
@@ -103,6 +104,8 @@ class OperatorShell(ShellHooks):
             if not re.match(rb"#!.*\b(?:ba)?sh\n|(?!#!)", bytes(shell.files.read(call.name))):  # type: ignore[arg-type]
                 raise Unknown(f"{call.name} is not a shell script")
             return await shell.call(["bash", call.name, *call.words], call.streams, functions=False)
+        if call.name == "lacking" and self._in_program:  # The lab's helm and kubectl-ko call this to refuse a command.
+            raise Unknown(f"{shlex.join(call.words)}: not supported by the lab")
         if program is None:
             raise Unknown(f"{call.name}: program not available in the built-in shell")
         code = await program(call)
@@ -170,6 +173,9 @@ class OperatorShell(ShellHooks):
         option_args = [word for name, part in options.items() if name not in _CLIENT_OPTIONS for word in part.typed]
         argv, code = ["kubectl", *names, *option_args, "-n", namespace], 0
         for command in [argv] if "delete" in names else split_by_target(argv):
+            if targets_absent_application(self.cluster.kube, command[1:]):
+                self.clock.begin_request()
+                continue
             try:
                 result = await self.in_process_kubectl.run(command[1:])
             except Refusal as refusal:

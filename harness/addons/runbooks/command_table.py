@@ -11,6 +11,7 @@ from itertools import takewhile
 from operator import eq
 
 from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline._version_changes import describe_version_change, find_chart_versions
 from harness.addons.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
 from harness.addons.runbooks.formats.source_file import Heading
 from harness.cluster import DATABASES
@@ -38,6 +39,7 @@ _KNOWN_WITHOUT_STEP = re.compile(
 
 They are reported as not simulated rather than as not understood.
 """
+_SET_IMAGE = re.compile(r"kubectl set image (?:\S+ )*?[\w*-]+=(?P<image>\S+).*")
 _PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
 _NODE_PATTERN = r"(?P<node>(?!-)\S+)"
 _DATABASE_PATTERN = r"(?P<db>nb|sb)"
@@ -169,6 +171,12 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
         rf"kubectl exec (?P<pod>\S+) -- {_IN_POD.format('leave')}",
     ),
     CommandForm(
+        "removed",
+        "kubectl exec -n kube-system <POD> -- ovsdb-client wait unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound removed",
+        r"kubectl exec (?P<pod>\S+) -- ovsdb-client (?:-\S+ )*wait unix:\S*ovn(?P<db>(?P<north>n)b|sb)_db\.sock "
+        r"OVN_(?(north)North|South)bound removed",
+    ),
+    CommandForm(
         "chart",
         r"helm upgrade kube-ovn kubeovn/kube-ovn --set 'MASTER_NODES=172.18.0.3\,172.18.0.4'",
         r"helm upgrade (?=.*kube-?ovn)(?:.*MASTER_NODES=(?P<value>\S+)|(?!.* (?:-f|--values)\b)).*",
@@ -240,6 +248,8 @@ class UnrecognizedLine:
     expected: str
     fails: str = ""
     """The reason why the command would fail or cause damage, if it is recognized but wrong."""
+    is_mention: bool = False
+    """Whether the file may only mention the command, for example in a sentence. No lab runs such a command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -292,7 +302,12 @@ def parse_command(argv: list[str], line: int, text: str, prose: str = "") -> Run
         match = re.fullmatch(form.pattern, " ".join(normalized))
         if match:
             parts = {name: value for name, value in match.groupdict().items() if value is not None}
+            if form.verb == "chart" and (versions := find_chart_versions(normalized)):
+                parts["versions"] = "\n".join(versions)
             return RunbookCommand(form.verb, line, text, parts, namespace, prose)
+    if image := _SET_IMAGE.fullmatch(" ".join(normalized)):
+        why = describe_version_change("the image", image["image"])
+        return RunbookCommand(UNSIMULATED_VERB, line, text, {"why": why}, namespace, prose)
     is_known = tools.starts_with_command(" ".join(normalized)) or normalized[0] in (
         "ip",
         "iptables",

@@ -18,6 +18,7 @@ from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks.command_table import (
     PLUGIN_RESTORE,
     READ_ONLY_VERBS,
+    UNKNOWN_HOST,
     ParsedLine,
     RunbookCommand,
     UnrecognizedLine,
@@ -34,7 +35,7 @@ from harness.addons.runbooks.infer_cluster import InferredCluster
 from harness.addons.runbooks.name_mapping import ExampleCluster, NameMapping, is_placeholder
 from harness.addons.runbooks.sections import ProcedureSection, split_procedures
 from harness.addons.runbooks.to_steps import convert_to_steps, find_target
-from harness.addons.runbooks.unreached import UnreachedChanges, describe_lines, find_changing_commands
+from harness.addons.runbooks.unreached import UnreachedChanges, advise_reaching, describe_lines, find_changing_commands
 from harness.cluster import DATABASES, ClusterView, Node
 from harness.cluster.addresses import find_addresses, host_of, is_ip, split_list
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -66,6 +67,7 @@ UNKNOWN_PURPOSE_REASON = "ovnswap cannot determine which kind of procedure this 
 MAX_NON_MEMBER_NODES = 20
 """The maximum number of non-member nodes that are copied to the simulated cluster on which a file is interpreted."""
 _DEFAULT_SPEC = ClusterSpec(spares=1)
+_EDITOR = re.compile(r"\b(?:edit|vim?|nano)\b")
 _UNFILLED_PLACEHOLDER = re.compile(r"<(?!POD@)[^<>]*>")
 """A placeholder that the file's author wrote. It excludes ``<POD@node>``, which the tracer inserts for pod names."""
 
@@ -121,6 +123,18 @@ class Runbook:
         return (
             *self.untried,
             *(UnsimulatedCommand(line.line, line.text, line.fails) for line in self.unclear if line.fails),
+        )
+
+    @property
+    def manual_lines(self) -> frozenset[int]:
+        """The lines that no lab can run as the operator would, because they open an editor or name no node.
+
+        A recovery has none, because its commands run on the node that it recovers from.
+        """
+        if self.verb == PlanVerb.RECOVER:
+            return frozenset()
+        return frozenset(
+            command.line for command in self.untried if command.why == UNKNOWN_HOST or _EDITOR.search(command.text)
         )
 
     def plan(self) -> Plan:
@@ -262,7 +276,7 @@ def _check_read_only(error: BadInput, name: str, text: str) -> BadInput:
         return UnreachedChanges(
             tag(f"{name} has commands that change the cluster but did not run", ReadFailure.UNREACHED_CHANGES),
             why=describe_lines(commands),
-            todo="select their branch with arguments after --, or copy them to a separate file and check that file",
+            todo=advise_reaching(Path(name), commands[0]),
         )
     return error
 

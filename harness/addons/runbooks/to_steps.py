@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from harness.addons.cmdline._version_changes import describe_chart_change
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,
     UNSIMULATED_VERB,
@@ -56,6 +57,8 @@ def convert_to_steps(
             why = f"Kube-OVN is not installed in the namespace {call.namespace}"
             unclear.append(UnrecognizedLine(call.line, call.text, f"namespace {namespace}, not {call.namespace}", why))
             continue
+        if change := describe_chart_change(call["versions"].splitlines(), binding.view.versions.kube_ovn):
+            untried.append(UnsimulatedCommand(call.line, call.text, change))
         try:
             nodes = [node.name for node in binding.view.labelled()] if call["node"] == EVERY_MEMBER else [call["node"]]
             converted += [
@@ -122,6 +125,11 @@ class _StepConverter:
                     self._kicked[Database(call["db"])] = address
                     return made.Leave(Database(call["db"]), node, address)
                 return made.DeletePod(node, address) if call.verb == "pod" else made.AwaitNotReady(node)
+            case "removed":
+                # Only the departing server drops its database. On any other server, this command confirms nothing.
+                database, address = Database(call["db"]), self._name_and_address(binding.pod_node(call["pod"]))[1]
+                is_departing = self._kicked.get(database) == address
+                return made.ConfirmKicked(database, address) if is_departing else made.ListPods()
             case "rm" | "rmfile":
                 return self._convert_file_removal(call)
             case "list" | "backup":

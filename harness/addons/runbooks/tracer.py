@@ -79,10 +79,10 @@ _HARMLESS_PATH = re.compile(
 
 
 def _is_ignored(words: list[str]) -> bool:
-    """Check whether a command is irrelevant to the procedure. A backup changes nothing, but lint must know about it."""
+    """Check whether a command is irrelevant to the procedure. Lint must know about backups and confirmations."""
     parsed = commands.parse_command(words, 0, "") if "ovsdb-client" in words else ""
-    is_backup = isinstance(parsed, RunbookCommand) and parsed.verb == "backup"
-    return not is_backup and (is_irrelevant_command(words) or is_filter(words))
+    is_step = isinstance(parsed, RunbookCommand) and parsed.verb in ("backup", "removed")
+    return not is_step and (is_irrelevant_command(words) or is_filter(words))
 
 
 class _TooManyCommands(Endless):
@@ -186,7 +186,8 @@ class CommandTracer(RunbookInterpreter):
             is_mutating = any(
                 not isinstance(entry, RunbookCommand) or entry.verb not in READ_ONLY_VERBS for entry in recorded
             )
-            self.records[mark:] = [TracedCommand(UnrecognizedLine(part.line, part.text, part.aside))] * is_mutating
+            mention = UnrecognizedLine(part.line, part.text, part.aside, is_mention=True)
+            self.records[mark:] = [TracedCommand(mention)] * is_mutating
         elif (
             self.page
             and recorded[1:]
@@ -284,7 +285,7 @@ class CommandTracer(RunbookInterpreter):
         self.uses_responses |= call.name != "sleep" and (
             shell.tested or shell.captured or (is_redirected and call.name in self.clients)
         )
-        waits = bool({"wait", "rollout"} & {*call.words[:4]}) and self._changed
+        waits = bool({"wait", "rollout"} & {*call.words[:4]}) and (self._changed or call.name == "ovsdb-client")
         is_missing_node = (
             shell.place[:1] == ("ssh",) and call.name in NODE_PROGRAMS and not self._has_node(shell.place[1])
         )
@@ -386,7 +387,7 @@ class CommandTracer(RunbookInterpreter):
         shell, (line, text) = call.shell, self._current_line(call.shell)
         parsed = commands.parse_command(words, line, text, self._part.prose)
         verb = "list" if quiet else parsed.verb if isinstance(parsed, RunbookCommand) else ""
-        changes = verb not in (*READ_ONLY_VERBS, "sleep", "rollout", "unready")
+        changes = verb not in (*READ_ONLY_VERBS, "sleep", "rollout", "unready", "removed")
         lines = tuple(frame.line for frame in shell.frames)
         key, now = (lines, verb, isinstance(parsed, RunbookCommand) and parsed["db"], self._kicks), self.cluster.now()
         if shell.loops and (record := self._since.get((lines, *words))):

@@ -8,6 +8,7 @@ cannot find a command whose words are computed at run time.
 from __future__ import annotations
 
 import re
+import shlex
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -37,6 +38,7 @@ class Effect(Enum):
     REMOVES_FILES = auto()
     STOPS_ALL_MEMBERS = auto()
     OTHER_CHANGE = auto()
+    CHANGES_VERSION = auto()
 
 
 _DATABASE_PATH = (
@@ -57,6 +59,7 @@ _PATTERNS = {
         r"|\bdelete (?:-\S+ (?:[^-\s]\S* )?)*(?:deploy\S*[ /](?:.* )?ovn-central\b"
         r"|(?!.*nodeName=)pods? [^$`]*app=ovn-central\b)"
     ),
+    Effect.CHANGES_VERSION: re.compile(r"\bset image .*ov[ns]|\bhelm upgrade (?=.*kube-?ovn).*(?:--version\b|tag=)"),
     Effect.OTHER_CHANGE: re.compile(
         r"\bkubectl (?:-\S+ (?:[^-\s]\S* )?)*(?:delete (?:-\S+ (?:[^-\s]\S* )?)*(?:po|no)|label no|drain "
         r"|(?:scale|patch|set env|rollout (?:restart|undo)) .*\bovn-central\b)|\bhelm upgrade .*kube-?ovn"
@@ -70,6 +73,8 @@ _MAKE_RULE = re.compile(r"([^\s#:=][^#:=]*)::?(?!=)(.*)")
 _MAX_WORDS = 100
 """The number of words of a command that are searched. The limit bounds the time that the patterns can take."""
 _MAX_NAMED_LINES = 10
+_MAX_GOALS = 200
+"""The number of make targets that are searched for one that runs a command. The limit bounds the search time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +86,7 @@ class ChangingCommand:
         lines: The lines that the command spans.
         is_shell: Whether the command is in a shell script. Only shells report exactly which lines have run.
         is_selected: False if the command belongs to a make target that does not run.
+        goal: A make target that runs the command, or "" if none is known.
     """
 
     file: str
@@ -89,6 +95,7 @@ class ChangingCommand:
     effects: frozenset[Effect]
     is_shell: bool
     is_selected: bool = True
+    goal: str = ""
 
     @property
     def is_destructive(self) -> bool:
@@ -116,6 +123,14 @@ def describe_lines(commands: Sequence[ChangingCommand]) -> str:
     places = [f"line {command.lines[0]}{command.file and f' of {command.file}'}" for command in commands]
     more = len(places) - _MAX_NAMED_LINES
     return ", ".join(places[:_MAX_NAMED_LINES]) + (f" and {more} more" if more > 0 else "")
+
+
+def advise_reaching(path: Path, command: ChangingCommand, arguments: Sequence[str] = ()) -> str:
+    """Return advice on how to test a command that the program ``path`` did not run with ``arguments``."""
+    if command.is_selected:
+        return "select this branch with arguments after --, or copy it to a separate file and check that file"
+    words = ["ovnswap", "gate", str(path), "--", *arguments, command.goal or "TARGET"]
+    return f"check this target by name: {shlex.join(words)}"
 
 
 def find_effects(command: str) -> frozenset[Effect]:
@@ -263,7 +278,19 @@ def _scan_makefile(content: str, arguments: Sequence[str], called: Mapping[str, 
     goals = [word for word in arguments if not word.startswith("-") and "=" not in word]
     default = re.findall(r"(?m)^\.DEFAULT_GOAL *:?= *(\S+)", content)[-1:]
     first = [target for target in needs if target[0] != "." and "%" not in target][:1]
-    selected, pending = set[str](), [*(goals or default or first)]
+    selected = _select_targets(goals or default or first, needs)
+    for owners, file, lines, recipe in recipes:
+        is_selected = bool(selected.intersection(owners))
+        commands = (part for part in re.split(r";|&&|\|\|", _expand(recipe, variables)) if not _PRINTS.match(part))
+        effects = frozenset(effect for command in commands for effect in find_effects(command))
+        if effects and (is_selected or not goals):
+            goal, text = "" if is_selected else _find_goal(owners, needs), " ".join(recipe.split())
+            yield ChangingCommand(file, lines, text, effects, is_shell=False, is_selected=is_selected, goal=goal)
+
+
+def _select_targets(goals: Sequence[str], needs: Mapping[str, Sequence[str]]) -> set[str]:
+    """Return the targets, pattern rules and macros that make runs for ``goals``. ``needs`` has their prerequisites."""
+    selected, pending = set[str](), [*goals]
     patterns = [target for target in needs if "%" in target]
     while pending:
         name = pending.pop()
@@ -271,11 +298,15 @@ def _scan_makefile(content: str, arguments: Sequence[str], called: Mapping[str, 
         for target in (target for target in matches if target in needs and target not in selected):
             selected.add(target)
             pending += needs[target]
-    for owners, file, lines, recipe in recipes:
-        is_selected = bool(selected.intersection(owners))
-        commands = (part for part in re.split(r";|&&|\|\|", _expand(recipe, variables)) if not _PRINTS.match(part))
-        effects = frozenset(effect for command in commands for effect in find_effects(command))
-        if effects and (is_selected or not goals):
-            yield ChangingCommand(
-                file, lines, " ".join(recipe.split()), effects, is_shell=False, is_selected=is_selected
-            )
+    return selected
+
+
+def _find_goal(owners: Sequence[str], needs: Mapping[str, Sequence[str]]) -> str:
+    """Return a goal that runs the recipe of the targets ``owners``, or "" if there is none.
+
+    Prefer the goal that runs the most other targets, because a helper target is usually only part of a procedure.
+    """
+    names = [target for target in needs if target[0] != "." and "%" not in target][:_MAX_GOALS]
+    selections = {name: _select_targets([name], needs) for name in names}
+    goals = [name for name in names if selections[name].intersection(owners)]
+    return max(goals, key=lambda name: len(selections[name]), default="")

@@ -9,14 +9,15 @@ from pathlib import Path
 import click
 
 from harness import executors
+from harness.addons.gate._not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
 from harness.addons.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
 from harness.addons.runbooks.formats import exported_plans as plan_export
 from harness.addons.runbooks.formats import program_files, source_file
-from harness.addons.runbooks.lint import ERROR, NOTE, LintFinding, report
+from harness.addons.runbooks.lint import ERROR, LintFinding, report
 from harness.addons.runbooks.lint import lint as judge
-from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED
+from harness.addons.runbooks.lint.rules import NOT_UNDERSTOOD
 from harness.addons.runbooks.reader import Runbook
 from harness.cli.inputs import programs
 from harness.cli.inputs.cluster_source import ClusterSource
@@ -90,7 +91,7 @@ def lint(context: click.Context, /, **_: object) -> None:
     and a suggested fix.
 
     Exit codes: 0 no errors, 1 errors (or warnings, with --strict), 2 not a runbook or its target node is unknown,
-    7 no errors, but a command that changes the cluster did not run.
+    7 no errors, but a command that changes the cluster did not run, or the file changes the Kube-OVN version.
     """
     options = LintOptions.from_params(context.params)
     check_writable(options.path)
@@ -100,27 +101,22 @@ def lint(context: click.Context, /, **_: object) -> None:
     warn_unchecked_rollback(content, options.file)
     with parsing_file(options.file):
         procedures, findings, releases = _read_or_run(context, source, content, options)
-    if options.form in ("json", "sarif"):
-        write(
-            data.dump(
-                report.lint_report_data(procedures, findings, releases)
-                if options.form == "json"
-                else report.build_sarif(findings)
-            ),
-            options.path,
-        )
+    code = lint_exit_code(findings, strict=options.strict)
+    reason = explain_not_simulated(findings) if code is ExitCode.INCONCLUSIVE else ""
+    if options.form == "json":
+        text = data.dump(report.lint_report_data(procedures, findings, releases, reason))
+    elif options.form == "sarif":
+        text = data.dump(report.build_sarif(findings))
     else:
-        write("\n".join(report.format_lint_report(procedures, findings, releases)), options.path)
-    if any(finding.level == ERROR or (options.strict and finding.level != NOTE) for finding in findings):
-        context.exit(ExitCode.FAILED)
-    if any(finding.rule == NOT_REACHED for finding in findings):
-        context.exit(ExitCode.INCONCLUSIVE)
+        text = "\n".join(report.format_lint_report(procedures, findings, releases, reason))
+    write(text, options.path)
+    context.exit(code)
 
 
 def _read_or_run(
     context: click.Context, source: ClusterSource, content: bytes, options: LintOptions
 ) -> tuple[list[Runbook], list[LintFinding], list[str]]:
-    """Return the runbook's procedures, the findings, and the Kube-OVN releases that were checked.
+    """Return the runbook's procedures, the findings, and the Kube-OVN releases on which the file ran.
 
     The findings come from static rules and, where applicable, from fault-free runs. If the rules cannot
     analyze a program, only the run's findings are returned.
@@ -139,7 +135,7 @@ def _read_or_run(
     if parse_error is None:
         unclear = [line.expected for procedure in procedures for line in procedure.unclear if not line.fails]
         should_run = (
-            is_program
+            (is_program or _has_only_unknown_commands(procedures, findings))
             and not plan_export.is_export(content)
             and bool(unclear or arguments)
             and not any(has_tag(expected, RunbookProblem.EXECUTION_LIMIT) for expected in unclear)
@@ -171,9 +167,7 @@ def _read_or_run(
             executed, run_findings, releases = lint_on_releases(
                 Subject.program(file, content, base, arguments), primary, others, print_message
             )
-            kept = [
-                result for result in findings if primary and result.rule != NOT_TRIED
-            ]  # Drop the NOT-TRIED findings, because the run has now executed those lines.
+            kept = drop_executed_lines(findings, primary) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), releases
         except BadInput as error:
             if not (isinstance(parse_error, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
@@ -184,7 +178,14 @@ def _read_or_run(
         from harness.addons.gate.branches import check_branches  # Imported lazily because it loads the lab.
 
         findings += check_branches(Path(file), content, arguments, (), None).findings
-    return procedures, findings, [*dict.fromkeys(view.versions.kube_ovn for _, view in bound if view.versions.kube_ovn)]
+    return procedures, findings, []
+
+
+def _has_only_unknown_commands(procedures: list[Runbook], findings: list[LintFinding]) -> bool:
+    """Return whether all errors of a document are about unknown commands, so that running it may clear them."""
+    errors = {finding.rule for finding in findings if finding.level == ERROR}
+    has_mention = any(line.is_mention for line in procedures[0].unclear)
+    return errors == {NOT_UNDERSTOOD} and len(procedures) == 1 and not has_mention
 
 
 def _is_release_known(source: ClusterSource, lab: ClusterSpec) -> bool:

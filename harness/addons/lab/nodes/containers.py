@@ -107,9 +107,14 @@ class Containers:
         programs |= self.nodes.programs(node, self._clock.sleep)
         return Shell({**programs, **(extra_programs or {})}, files, variables, self.record_unsupported)
 
-    def record_unsupported(self, description: str) -> None:
-        """Record a request that the lab does not support."""
-        self.unknown.setdefault(description, {}).setdefault(self._current_call(), self._cluster.now())
+    def record_unsupported(self, description: str, line: int = 0) -> None:
+        """Record a request that the lab does not support.
+
+        Pass the script's current ``line`` if the request may come from a command that the change log does not record.
+        """
+        text, lines, files = self._current_call()
+        call = (text, (line,), ()) if line and line not in lines else (text, lines, files)
+        self.unknown.setdefault(description, {}).setdefault(call, self._cluster.now())
 
     async def run(self, shell: Shell, argv: list[str], streams: Streams) -> int | None:
         """Run a program without shell parsing. Return its exit code, or None if the program is not found."""

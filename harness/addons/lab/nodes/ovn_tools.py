@@ -36,6 +36,8 @@ from harness.executors.sim.machine import SimulatedMachine
 
 RESPONSE_POLL_INTERVAL = 0.1
 """The polling interval while waiting for a response, in simulated seconds."""
+_MAX_WAIT = 10_000.0
+"""The limit of a wait without a timeout, in simulated seconds. It exceeds the time limit of every script."""
 
 EXTERNAL_IDS = "external_ids "
 """The prefix of the simulated rows that hold the external_ids column of NB_Global or SB_Global."""
@@ -111,6 +113,8 @@ class OvnTools:
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
         """
         options, args = split_options(call.words)
+        if args[:1] == ["wait"] and args[3:] == ["removed"]:
+            return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
         with suppress(ValueError, IndexError, TypeError):
             if args[0] == "transact":
@@ -152,6 +156,21 @@ class OvnTools:
             ]
             selected = {"rows": [{"external_ids": ["map", json.loads((values or ["[]"])[-1])]}]}
             call.write(json.dumps([selected if operation["op"] == "select" else {"count": 1}]) + "\n")
+        return 0
+
+    async def _wait_until_removed(self, call: ProgramCall, remote: str, schema: str, timeout: float) -> int:
+        """Wait until the local server has left the cluster, at which point it stops serving the database."""
+        database = next((db for db in DATABASES if schema == db.schema), None)
+        if database is None or not remote.startswith("unix:"):
+            raise Unknown(f"ovsdb-client wait {remote} {schema}: the lab supports only the local nb and sb sockets")
+        server = self._machine.server(database)
+        if server is None:
+            return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
+        while not server.disk.left:
+            if timeout <= 0:
+                return TIMEOUT_EXIT_CODE
+            await self._sleep(1.0)
+            timeout -= 1.0
         return 0
 
     async def _print_backup(self, call: ProgramCall, database: Database, remote: str, timeout: float) -> int:

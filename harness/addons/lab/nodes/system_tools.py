@@ -11,6 +11,7 @@ import shlex
 from functools import partial
 
 from fake_kube.objects import uid
+from harness.addons.cmdline._version_changes import describe_chart_change, find_chart_versions
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
@@ -97,11 +98,13 @@ def system_programs(cluster: LabCluster, node: str) -> dict[str, ShellProgram]:
 async def _run_helm(cluster: LabCluster, call: ProgramCall) -> int:
     """Emulate ``helm upgrade`` of the Kube-OVN chart, which rewrites the address lists and the replica count."""
     text = " ".join(call.words)
-    if "upgrade" not in call.words or "ovn" not in text or re.search(r"(?i)\b(images?|tag)\b", text):
-        raise Unknown(f"helm {text}: the lab supports only upgrades of the Kube-OVN chart that keep the image")
+    if "upgrade" not in call.words or "ovn" not in text:
+        raise Unknown(f"helm {text}: the lab supports only upgrades of the Kube-OVN chart")
     master_nodes = [("", ""), *re.findall(r"MASTER_NODES=(\{.*?\}|(?:\\,|[^\s,])*)(,[^\s=,]+(?![^\s,]))?", text)][-1]
     if master_nodes[1]:  # Helm treats the text after an unescaped comma as another key (pkg/strvals/parser.go).
         return call.fail(f'failed parsing --set data: key "{master_nodes[1][1:]}" has no value')
+    if change := describe_chart_change(find_chart_versions(call.words), cluster.spec.versions.kube_ovn):
+        call.shell.record_unsupported(change)
     UpgradeChart(split_list(master_nodes[0].strip("{}").replace("\\,", ","))).act(cluster, cluster.view())
     return 0
 

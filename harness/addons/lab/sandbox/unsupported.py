@@ -76,12 +76,20 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(argv)) is not None
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS) and not is_idle:
         return f"kubectl {shlex.join(argv)}: not supported by the lab"
+    if any(_is_remote_manifest(part) for part in kubectl.parse_kubectl_arguments(argv)):
+        return f"kubectl {shlex.join(argv)}: the lab cannot download manifests"
     names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in resources))
     kinds = operand.partition("/")[0].split(",") if verb in _VERB_WITH_KIND_PATTERN and "=" not in operand else []
     unknown_kind = next((kind for kind in kinds if kind.partition(".")[0].lower() not in names), "")
     return (
         f'kubectl {shlex.join(argv)}: the server doesn\'t have a resource type "{unknown_kind}"' if unknown_kind else ""
     )
+
+
+def _is_remote_manifest(argument: str | kubectl.Option) -> bool:
+    if isinstance(argument, str) or argument.name not in ("filename", "kustomize"):
+        return False
+    return "://" in argument.value or argument.value.startswith(("github.com/", "git@"))
 
 
 def assess_unsupported(request: RecordedRequest, script: Sequence[str], *, shell: bool) -> UnsupportedCommand:

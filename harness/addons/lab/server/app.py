@@ -26,6 +26,7 @@ from fake_kube import api_errors as answers
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
+from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import TICK_SECONDS, LabClock
 from harness.addons.lab.kube import schemas
@@ -112,6 +113,10 @@ class ApiServer(ChangeLog):
     def unsupported_requests(self) -> dict[str, dict[CallSite, float]]:
         """The requests that the lab received but does not support."""
         return self._containers.unknown
+
+    def record_unsupported(self, description: str) -> None:
+        """Record that the current command has an effect that the lab does not simulate."""
+        self._containers.record_unsupported(description)
 
     def report_inconsistent_data(self, node: str) -> None:
         """Make the servers on ``node`` report inconsistent data in their storage status."""
@@ -212,6 +217,9 @@ class ApiServer(ChangeLog):
         """
         if self._restricted:  # The in-process kubectl does not enforce RBAC.
             return b"real\n"
+        if targets_absent_application(self.cluster.kube, args):
+            self.clock.begin_request()
+            return b"0 0 0 0\n"
         try:
             result: KubectlResult = await self._kubectl.run(args)
         except NeedsRealKubectl:

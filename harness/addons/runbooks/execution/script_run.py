@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
+from harness.addons.lab._workloads import watch_image_changes
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import LabClock, Over, ScriptClock
 from harness.addons.lab.kube.requests import RecordedRequest
@@ -33,9 +34,10 @@ from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.addons.runbooks.execution.program import infer_program_cluster as infer_program_cluster  # noqa: PLC0414
 from harness.addons.runbooks.execution.recovery_causes import RecoveryMistake, RecoveryObserver
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
+from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
@@ -131,6 +133,8 @@ class ScriptRun:
     """The (file, line) pairs in the call stacks of ``calls``. The file is "" for the script itself."""
     mistake: RecoveryMistake | None = None
     """A known mistake that the script made while restoring the databases, even if the mistake did no harm."""
+    needs_lost_node: bool = False
+    """Whether nb or sb has no quorum without the nodes that were lost permanently."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -283,6 +287,7 @@ class ScriptRun:
             story=self.event_log,
             digest=hashlib.sha256(repr((case, self.event_log)).encode()).hexdigest()[:16],
             cpu=0.0,
+            ends_without_quorum=self.needs_lost_node or not all(end.leaders.values()),
         )
 
 
@@ -372,6 +377,7 @@ def run_script(
                 page=bool(interpreted.runbook_text),
             )
             player.pace, player.lenient = pace, bool(node)
+            watch_image_changes(cluster.kube, player.containers.record_unsupported)
             if inconsistent:
                 player.containers.report_inconsistent_data(inconsistent)
             practice, supervisor, code, why = (
@@ -394,8 +400,8 @@ def run_script(
             except (Over, Endless):
                 pass
             except Unknown as unknown:
-                why = f"line {player.line}: {unknown}"
-                player.containers.record_unsupported(str(unknown))
+                why = f"line {player.line}: {_format_command(str(unknown))}"
+                player.containers.record_unsupported(str(unknown), player.line)
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
@@ -421,6 +427,7 @@ def run_script(
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
     with open_sandbox_lab(spec, seed, move_leader=moved) as lab:
+        lab.server.call_between_requests(partial(watch_image_changes, lab.cluster.kube, lab.server.record_unsupported))
         if program.rebuilds_databases:
             lab.server.call_between_requests(lab.practice.stop_writes)
         if inconsistent:
@@ -431,6 +438,11 @@ def run_script(
             partial(supervisor.result, program, lab.practice, code, lab.read_output(), lab.server.unsupported_requests)
         )
         return replace(result, way=f"{SANDBOX} ({why})")
+
+
+def _format_command(text: str) -> str:
+    """Return the description of an unsupported command on one line, with its placeholders as the file has them."""
+    return " ".join(decode_placeholders(text).split())
 
 
 def sandbox_unavailable_reason() -> str:
@@ -509,6 +521,7 @@ class _RunSupervisor:
         ``noted`` maps each unsupported command that the lab refused to its call sites, each with the time of the call.
         """
         change_log, hits, first = self._changes, self._hits, self._observer.initial_view
+        needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
         end_faults(self._cluster, change_log.clock, hits)
         if self._recovery.sb_discarded_at is not None:
             practice.accept_data_loss(Database.SB, self._recovery.sb_discarded_at)
@@ -523,7 +536,7 @@ class _RunSupervisor:
             for call in change_log.calls
         }
         missing = [
-            program.locate_request(RecordedRequest(at, what, "", 0, *by))
+            program.locate_request(RecordedRequest(at, _format_command(what), "", 0, *by))
             for what in noted
             for by, at in noted[what].items()
         ]
@@ -567,7 +580,18 @@ class _RunSupervisor:
             container_actions=self._cluster.told(),
             lines_run=lines_run,
             mistake=self._recovery.mistake,
+            needs_lost_node=needs_lost_node,
         )
+
+
+def _needs_lost_node(cluster: SimulatedExecutor, hits: Sequence[PlannedFault]) -> bool:
+    """Return whether a database has no quorum without the nodes that ``hits`` powered off permanently."""
+    powered_off = {name for _, fault, _ in cluster.fired() if fault.kind is FaultKind.NODE_DOWN for name in fault.nodes}
+    lost = {cluster.spec.address(hit.node) for hit in hits if hit.trouble == "node-loss" and hit.node in powered_off}
+    if not lost:
+        return False
+    memberships = [set(health.member_hosts(cluster.view(), database)) for database in DATABASES]
+    return any(members and 2 * len(members - lost) <= len(members) for members in memberships)
 
 
 def _create_cluster(spec: ClusterSpec, seed: int | None, *, move_leader: bool) -> SimulatedExecutor:

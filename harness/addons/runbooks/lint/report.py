@@ -20,11 +20,14 @@ from harness.util.quoting import clean
 
 
 def format_lint_report(
-    runbooks: Sequence[Runbook], findings: Sequence[LintFinding], releases: Sequence[str] = ()
+    runbooks: Sequence[Runbook],
+    findings: Sequence[LintFinding],
+    releases: Sequence[str] = (),
+    inconclusive_reason: str = "",
 ) -> list[str]:
     """Return the text report: a summary per procedure, each finding with its reason and fix, and the totals.
 
-    A report without errors also names the Kube-OVN ``releases`` that were checked.
+    ``releases`` are the Kube-OVN releases on which the file ran. They are named only if the file passes.
     """
     report = []
     for procedure in runbooks:
@@ -36,13 +39,16 @@ def format_lint_report(
         summary += f", {len(procedure.untried)} not simulated" if procedure.untried else ""
         summary = count_noun(procedure.changes, "change") if procedure.changes else summary
         summary = "no changes on a healthy cluster" if procedure.verb == "run" and not procedure.changes else summary
-        method = f"; {clean(format_execution_method(procedure.way))}" if procedure.exported is None else ""
+        method = clean(format_execution_method(procedure.way)) if releases else "only analyzed, not run"
+        method = f"; {method}" if procedure.exported is None else ""
         report.append(f"{procedure.name}:{procedure.line}: {summary}{method}")
     for finding in findings:
         report.append(f"{finding.file}:{finding.line}: {finding.level}: {finding.rule}: {clean(finding.seen)}")
         report.append(f"    why: {finding.why} ({finding.fact})")
         report.append(f"    fix: {clean(finding.fix)}")
-    if releases and all(finding.level != ERROR for finding in findings):
+    if inconclusive_reason:
+        report.append(f"inconclusive: {clean(inconclusive_reason)}")
+    elif releases and all(finding.level != ERROR for finding in findings):
         report.append(f"checked for Kube-OVN {clean(' and '.join(releases))}; use --kube-ovn to check another release")
     counts = ", ".join(
         count_noun(sum(finding.level == level for finding in findings), level) for level in (ERROR, WARNING, NOTE)
@@ -51,9 +57,12 @@ def format_lint_report(
 
 
 def lint_report_data(
-    runbooks: Sequence[Runbook], findings: Sequence[LintFinding], releases: Sequence[str] = ()
+    runbooks: Sequence[Runbook],
+    findings: Sequence[LintFinding],
+    releases: Sequence[str] = (),
+    inconclusive_reason: str = "",
 ) -> dict[str, Any]:
-    """Return the procedures, the findings and the Kube-OVN releases that were checked as JSON data."""
+    """Return the procedures, the findings and the Kube-OVN releases on which the file ran as JSON data."""
     return {
         "apiVersion": API_VERSION,
         "kind": "Lint",
@@ -69,6 +78,7 @@ def lint_report_data(
             for procedure in runbooks
         ],
         "kubeOvnReleases": list(releases),
+        "inconclusiveReason": inconclusive_reason or None,
         "findings": [asdict(finding) for finding in findings],
     }
 

@@ -38,7 +38,15 @@ ssh() {
   return "$code"
 }
 # Simulate a shell in a container of the Kube-OVN image, where the database files are in /etc/ovn.
-docker() { cd /etc/ovn || return; }
-ctr() { docker; }
+# Report any other use of these programs, except for the download of an image.
+container_tool() {
+  if [[ ${!#} =~ ^(/usr)?(/bin/)?(ba)?sh$ ]]; then
+    cd /etc/ovn || return
+  elif [[ " $* " != *" pull "* ]]; then
+    command "$@"
+  fi
+}
+docker() { container_tool docker "$@"; }
+ctr() { container_tool ctr "$@"; }
 exit() { cd /script || return; }
 mkdir -p /etc/ovn "$OVNSWAP_LAB_DIRECTORY"

@@ -1,0 +1,62 @@
+"""Recognize and describe changes to the version of Kube-OVN, which the lab cannot simulate.
+
+A lab runs the start script and the servers of one release from beginning to end, whatever its pods' images are.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import pairwise
+
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+
+_RELEASE = re.compile(r"(?<![\d.])1\.\d+\.\d+(?!\.?\d)")
+_IMAGE_VALUE = re.compile(
+    r"""(?:^|[\s.,={"'])(?:\w*(?:tag|image|repository|digest)|registry\.address)["']?[=:] *["']?(?!\{)([^\s,}"']+)""",
+    re.IGNORECASE,
+)
+"""A chart value that selects an image, in the syntax of ``--set`` or ``--set-json``."""
+_VERSION_SETTING = re.compile(r"""--version|set image|["'/]image["']|\b(?:image|tag)[:=]|^\s*(?:export )?\w+ *[:?]?=""")
+
+
+def find_release(text: str) -> str:
+    """Return the Kube-OVN release in a version, an image or a chart's file name, or "" if it has none."""
+    match = _RELEASE.search(text)
+    return f"v{match[0]}" if match else ""
+
+
+def find_requested_releases(text: str) -> set[str]:
+    """Return the releases that a file may install, as opposed to those that it only mentions."""
+    lines = (line for line in text.splitlines() if _VERSION_SETTING.search(line))
+    return {f"v{release}" for line in lines for release in _RELEASE.findall(line)}
+
+
+def find_chart_versions(arguments: Sequence[str]) -> list[str]:
+    """Return the chart versions and the images that the arguments of ``helm upgrade`` select."""
+    versions = list[str]()
+    for before, word in pairwise(["", *arguments]):
+        if before == "--version" or word.startswith("--version="):
+            versions.append(word.removeprefix("--version="))
+        elif images := _IMAGE_VALUE.findall(word):
+            versions += images
+        elif "ovn" in word and "=" not in word and find_release(word):  # A packaged chart has its version in its name.
+            versions.append(word)
+    return versions
+
+
+def describe_chart_change(versions: Sequence[str], current_release: str) -> str:
+    """Describe the first of ``versions`` that is not ``current_release``, or return "" if they all are."""
+    for version in versions:
+        if not current_release or find_release(version) != current_release:
+            return describe_version_change("the Kube-OVN chart or its image", version)
+    return ""
+
+
+def describe_version_change(target: str, version: str) -> str:
+    """Explain that changing ``target`` to the image or chart version ``version`` is not simulated."""
+    description = f"changing {target} to {version} is a version change, which is not simulated"
+    release = find_release(version)
+    if release in INTEGRITY_CHECK_RELEASES:
+        return f"{description}. In {release}, a leader deletes its database if NODE_IPS lists more servers than it has"
+    return description

@@ -1,0 +1,95 @@
+"""The rule that ``lint`` and ``gate`` share: a file does not pass if one of its changes was not simulated."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from harness.addons.cmdline._version_changes import find_requested_releases
+from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
+from harness.addons.runbooks.formats.program_files import is_program
+from harness.addons.runbooks.formats.source_file import encode_placeholders
+from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
+from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, unrecognized_line_findings
+from harness.addons.runbooks.reader import Runbook
+from harness.cluster import Versions
+from harness.errors import ExitCode
+
+if TYPE_CHECKING:
+    from harness.addons.runbooks.execution.script_run import ScriptRun
+
+_KUBECTL_USAGE_ERROR = re.compile(
+    r"(?m)^error: (?:unknown (?:command|flag|shorthand)|invalid subcommand)|^See 'kubectl "
+)
+
+
+def select_errors(findings: Iterable[LintFinding], *, strict: bool) -> tuple[LintFinding, ...]:
+    """Return the findings that fail a file. If ``strict`` is true, these include the warnings."""
+    return tuple(finding for finding in findings if finding.level == ERROR or (strict and finding.level == WARNING))
+
+
+def explain_not_simulated(findings: Sequence[LintFinding], refused: Iterable[UnsupportedCommand] = ()) -> str:
+    """Return why a file cannot pass even if it has no errors, or "" if all of its changes were simulated.
+
+    ``refused`` lists the commands that a lab could not run, unless ``findings`` already reports them.
+    """
+    if command := next((command for command in refused if command.changes or command.decides), None):
+        location = f"line {command.line or '?'}{command.file and f' of {command.file}'}"
+        return f"the lab cannot run {location}: {command.what}"
+    if untried := next((finding for finding in findings if finding.rule == NOT_TRIED), None):
+        return f"line {untried.line} cannot be simulated: {untried.seen} ({untried.why})"
+    if unreached := [finding for finding in findings if finding.rule == NOT_REACHED]:
+        lines = f"line{'s' * (len(unreached) > 1)} {', '.join(str(finding.line) for finding in unreached)}"
+        return f"commands that change the cluster did not run ({lines}); {unreached[0].fix}"
+    return ""
+
+
+def lint_exit_code(findings: Sequence[LintFinding], *, strict: bool) -> ExitCode:
+    """Return the exit code for ``findings``. The gate applies the same two tests, and adds the results of its runs."""
+    if select_errors(findings, strict=strict):
+        return ExitCode.FAILED
+    return ExitCode.INCONCLUSIVE if explain_not_simulated(findings) else ExitCode.OK
+
+
+def can_lint_in_sandbox(procedure: Runbook) -> bool:
+    """Return whether lint may fall back to the sandbox for ``procedure``, as the gate does.
+
+    A document needs the sandbox only for commands that no rule covers. Only the interpreter fills in placeholders.
+    """
+    texts = [*(step.text for step in procedure.steps), *(command.text for command in procedure.untried)]
+    has_placeholder = any(encode_placeholders(text) != text for text in texts)
+    return is_program(procedure.name) or (bool(procedure.untried) and not has_placeholder)
+
+
+def drop_executed_lines(findings: Iterable[LintFinding], procedure: Runbook) -> list[LintFinding]:
+    """Remove the NOT-TRIED findings of ``procedure`` that no longer apply, because a lab has run the file.
+
+    The run itself reports the commands that the lab refused.
+    """
+    manual_lines = procedure.manual_lines
+    return [finding for finding in findings if finding.rule != NOT_TRIED or finding.line in manual_lines]
+
+
+def report_unrun_lines(document: Runbook, run: ScriptRun) -> list[LintFinding]:
+    """Return a NOT-UNDERSTOOD error for each unrecognized line of ``document`` that ``run`` does not clear.
+
+    The simulated operator skips commands that are only mentioned, and continues after a command that kubectl rejects.
+    A healthy cluster at the end of the run therefore says nothing about those lines.
+    """
+    has_usage_error = _KUBECTL_USAGE_ERROR.search(run.output) is not None
+    lines = [
+        line
+        for line in document.unclear
+        if not line.fails and (line.is_mention or (has_usage_error and "kubectl" in line.text))
+    ]
+    return list(unrecognized_line_findings(document.name, lines))
+
+
+def select_starting_releases(profiles: Sequence[Versions], text: str) -> tuple[Versions, ...]:
+    """Reorder ``profiles`` so that the first lab does not already run a release that the file ``text`` installs.
+
+    On such a lab, an upgrade changes nothing, so a short test would pass it.
+    """
+    requested = find_requested_releases(text)
+    return tuple(sorted(profiles, key=lambda profile: profile.kube_ovn in requested))
