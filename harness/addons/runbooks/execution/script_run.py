@@ -29,6 +29,7 @@ from harness.addons.lab.sandbox.unsupported import assess_unsupported as judged_
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.runbooks.command_table import installs_database_file
+from harness.addons.runbooks.execution._tolerance import ScriptTolerance
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
 from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.addons.runbooks.execution.program import infer_program_cluster as infer_program_cluster  # noqa: PLC0414
@@ -51,6 +52,7 @@ from harness.procedures.steps import Step
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import bridge_peer, get_fault
 from harness.rehearsal.lab_setup import apply_initial_faults, transfer_initial_leadership
+from harness.rehearsal.search._tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import MAX_STALL_SECONDS, Verdict
 from harness.tape import Tape
@@ -135,6 +137,8 @@ class ScriptRun:
     """A known mistake that the script made while restoring the databases, even if the mistake did no harm."""
     needs_lost_node: bool = False
     """Whether nb or sb has no quorum without the nodes that were lost permanently."""
+    periods: tuple[Period, ...] = ()
+    """The fault tolerance over time, from the first change until the script ended."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -481,15 +485,20 @@ class _RunSupervisor:
         )
 
         self._recovery = RecoveryObserver(self._cluster)
+        self._tolerance = ScriptTolerance(self._cluster)
 
         def on_change(position: Position, request: RecordedRequest) -> None:
             if position is Position.AFTER:
                 self._recovery.after(request)
+            else:
+                self._tolerance.start_change(request.number)
             for hit in hits:
                 if (hit.step, hit.position) == (request.number, position):
                     schedule_fault(self._cluster, hit, 0.0)
                 elif (hit.step, hit.position, position) == (request.number, Position.DURING, Position.AFTER):
                     schedule_fault(self._cluster, hit, DURING_DELAY_SECONDS)
+                elif (hit.step, hit.position, position) == (request.number, Position.TOLERANCE, Position.BEFORE):
+                    self._tolerance.inject_at(hit.tolerance, partial(schedule_fault, self._cluster, hit, 0.0))
                 if lab is not None and hit.step == request.number:
                     # Signal the fault to inside/person.sh, which simulates the operator in the sandbox.
                     (lab.folder / "hurt").write_bytes(b"!")
@@ -522,6 +531,7 @@ class _RunSupervisor:
         """
         change_log, hits, first = self._changes, self._hits, self._observer.initial_view
         needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
+        periods = self._tolerance.finish()
         end_faults(self._cluster, change_log.clock, hits)
         if self._recovery.sb_discarded_at is not None:
             practice.accept_data_loss(Database.SB, self._recovery.sb_discarded_at)
@@ -581,6 +591,7 @@ class _RunSupervisor:
             lines_run=lines_run,
             mistake=self._recovery.mistake,
             needs_lost_node=needs_lost_node,
+            periods=periods,
         )
 
 
