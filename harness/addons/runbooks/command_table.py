@@ -173,8 +173,8 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
     CommandForm(
         "removed",
         "kubectl exec -n kube-system <POD> -- ovsdb-client wait unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound removed",
-        r"kubectl exec (?P<pod>\S+) -- ovsdb-client (?:-\S+ )*wait unix:\S*ovn(?P<db>(?P<north>n)b|sb)_db\.sock "
-        r"OVN_(?(north)North|South)bound removed",
+        r"(?:kubectl exec (?P<pod>\S+) -- )?ovsdb-client (?:-\S+ )*wait "
+        r"unix:\S*ovn(?P<db>(?P<north>n)b|sb)_db\.sock OVN_(?(north)North|South)bound removed",
     ),
     CommandForm(
         "chart",

@@ -126,10 +126,7 @@ class _StepConverter:
                     return made.Leave(Database(call["db"]), node, address)
                 return made.DeletePod(node, address) if call.verb == "pod" else made.AwaitNotReady(node)
             case "removed":
-                # Only the departing server drops its database. On any other server, this command confirms nothing.
-                database, address = Database(call["db"]), self._name_and_address(binding.pod_node(call["pod"]))[1]
-                is_departing = self._kicked.get(database) == address
-                return made.ConfirmKicked(database, address) if is_departing else made.ListPods()
+                return self._convert_wait_for_removal(call)
             case "rm" | "rmfile":
                 return self._convert_file_removal(call)
             case "list" | "backup":
@@ -159,6 +156,16 @@ class _StepConverter:
         if call.seen and database in self._kicked:
             return made.ConfirmKicked(database, self._kicked[database])
         return made.ShowStatus(database) if self._kicks or not call.seen else made.CheckStatus(database)
+
+    def _convert_wait_for_removal(self, call: RunbookCommand) -> Step:
+        """Convert ``ovsdb-client wait ... removed``, which confirms a removal only if it runs on the departing server.
+
+        Without ``kubectl exec``, the command is assumed to run on the procedure's target node.
+        """
+        database = Database(call["db"])
+        node = self._binding.pod_node(call["pod"]) if call["pod"] else self._binding.node.name
+        address = self._name_and_address(node)[1]
+        return made.ConfirmKicked(database, address) if self._kicked.get(database) == address else made.ListPods()
 
     def _convert_file_removal(self, call: RunbookCommand) -> Step:
         """Convert a file or directory removal to a step. Raise :class:`Unplaced` if its machine is unknown."""

@@ -248,7 +248,7 @@ NOT_UNDERSTOOD = [
     ("cat > /etc/cron.d/x <<< y", None),
     ("kubectl exec -n kube-system $POD -- ovs-appctl -t /run/ovn/ovnnb_db.ctl cluster/status OVN_Southbound", None),
     ("for db in nb sb; do", None),
-    ("kubectl scale deployment other --replicas=1", "kubectl scale deployment other --replicas=1"),
+    ("kubectl scale deployment ovn-centrl --replicas=1", "kubectl scale deployment ovn-centrl --replicas=1"),
     ("kubectl -n default scale deployment ovn-central --replicas=1", None),
     ("kubectl label node $NODE role=db", None),
     ("kubectl label node -l role=db kube-ovn/role=master", None),
@@ -257,7 +257,7 @@ NOT_UNDERSTOOD = [
     ('kubectl set env deploy/ovn-central NODE_IPS="172.18.0.3, 172.18.0.4"', None),
     ("kubectl set env deploy/ovn-central NODE_IPS=10.9.9.9", None),
     ("kubectl ko sb kick ffff", None),
-    ("kubectl delete pod -l app=nginx", None),
+    ("kubectl delete pod -l app=ovn-centrl", None),
     ("rm -rf /", None),
     ("rm -rf '/etc", None),
 ]
@@ -288,7 +288,7 @@ def test_unrecognized_command_is_reported_with_line_number(line: str, text: str 
         "kubectl delete pod --all",
         "kubectl delete deploy ovn-central",
         "kubectl exec ovn-central-1 -- kill 1",
-        "kubectl scale deploy/coredns --replicas=0",
+        "kubectl scale deploy/coredns deploy/ovn-central --replicas=0",
     ],
 )
 def test_potentially_harmful_command_is_never_ignored(line: str) -> None:
