@@ -46,22 +46,44 @@ def add_start_checks(
         if plan.verb not in MEMBERSHIP_VERBS:
             warning = _warn_not_simulated(f"the simulation cannot reproduce the damage that {plan.verb} starts from")
             return replace(plan, checks=(*plan.checks, warning))
-        if plan.procedure == ProcedureName.GUARDED:  # The checks of the plan were computed for other steps.
-            reference = build_reference_plan(request, view, inspect_files)
-            plan = add_preflight_checks(replace(plan, checks=()), reference, view)
+        if plan.procedure == ProcedureName.GUARDED:
+            plan = _recheck_saved_steps(plan, build_reference_plan(request, view, inspect_files), view)
     if plan.refusals:
         return plan
     # build_plan only warns about old files, and the simulation cannot detect them because its new node has none.
-    checks = [replace(check, verdict=REFUSED) for check in plan.checks if check.id == FILES_KEPT]
+    checks = [replace(check, verdict=REFUSED) if check.id == FILES_KEPT else check for check in plan.checks]
     checks += [*_check_addresses(plan, view), *_check_forecast(request, plan, view)]
     if request.accept_stall:  # The simulation and the runner read the acceptance from the plan.
         checks.append(Check(STALL, WARN, "--accept-stall allows this plan to lose quorum temporarily", _OUTAGE))
     if has_started:
-        checks = [replace(check, verdict=WARN, todo="") if check.verdict == REFUSED else check for check in checks]
-    plan = replace(plan, checks=(*(check for check in plan.checks if check.id != FILES_KEPT), *checks))
-    if has_started or plan.refusals:
-        return plan
-    return replace(plan, checks=(*plan.checks, _check_simulation(request, plan, view, pace)))
+        return replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
+    if not all(_is_decided_by_simulation(request, check) for check in checks if check.verdict == REFUSED):
+        return replace(plan, checks=tuple(checks))
+    allowed = replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
+    simulation = _check_simulation(request, allowed, view, pace)
+    was_simulated = (simulation.id, simulation.verdict) != (SIMULATION, WARN)
+    return replace(plan, checks=(*(allowed.checks if was_simulated else checks), simulation))
+
+
+def _recheck_saved_steps(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
+    """Replace the checks of a saved guarded plan, which were computed for the steps of ``reference``.
+
+    The forecast is left to :func:`_check_forecast`.
+    """
+    checks = add_preflight_checks(replace(plan, checks=()), reference, view).checks
+    return replace(plan, checks=tuple(c for c in checks if c.id != QUORUM_FORECAST or c in reference.checks))
+
+
+def _is_decided_by_simulation(request: PlanRequest, refusal: Check) -> bool:
+    """Return whether a successful simulation overrides ``refusal``.
+
+    With ``--accept-stall``, a step may end without quorum if the simulation shows that quorum returns.
+    """
+    return request.accept_stall and refusal.id == QUORUM_FORECAST
+
+
+def _downgrade_to_warning(check: Check) -> Check:
+    return replace(check, verdict=WARN, todo="") if check.verdict == REFUSED else check
 
 
 def _check_addresses(plan: Plan, view: ClusterView) -> Iterator[Check]:

@@ -41,6 +41,12 @@ def remove_and_restart_on_resume(view: ClusterView, name: str) -> Plan:
     return _append(plan, [steps.DeletePods(CENTRAL), steps.AwaitInOrder()] if is_resumed else [])
 
 
+def remove_and_scale_to_zero(view: ClusterView, name: str) -> Plan:
+    """Stop all members and start them again, so that one step ends without quorum."""
+    restart = steps.Scale(CENTRAL, 0), steps.Sleep(60), steps.Scale(CENTRAL, 2), steps.AwaitInOrder()
+    return _append(guarded.remove(view, name), restart)
+
+
 def remove_from_nb_only(view: ClusterView, name: str) -> Plan:
     """Omit the kick from sb. No step loses quorum, but a later step times out."""
     plan = guarded.remove(view, name)

@@ -71,6 +71,7 @@ def find_ids(plan: Plan, verdict: str) -> set[str]:
         ("remove_from_nb_only", OLD, "SIMULATION", False),
         ("remove_and_keep_files", OLD, "SIMULATION", False),
         ("remove_and_delete_pod", OLD, "Q-PLAN", True),
+        ("remove_and_scale_to_zero", OLD, "Q-PLAN", True),
         ("remove_and_clear_member", OLD, "STEP-ADDRESS", False),
     ],
 )
@@ -93,6 +94,13 @@ def test_simulation_alone_refuses_quorum_loss(view: ClusterView, monkeypatch: py
     (refusal,) = decide(make_request(f"{MODULE}:remove_and_restart"), view).refusals
     assert refusal.id == "SIMULATION"
     assert "--accept-stall" in refusal.todo
+
+
+def test_step_that_ends_without_quorum_is_not_accepted_without_simulation(view: ClusterView) -> None:
+    unknown_release = replace(view, versions=replace(view.versions, kube_ovn="v1.99.0"))
+    plan = decide(make_request(f"{MODULE}:remove_and_scale_to_zero", accept_stall=True), unknown_release)
+    assert find_ids(plan, REFUSED) == {"Q-PLAN"}
+    assert "SIMULATION" in find_ids(plan, WARN)
 
 
 def test_started_change_is_not_refused(view: ClusterView) -> None:
