@@ -78,7 +78,7 @@ class Controls:
         self._run = run
         self.run_count = 0
         self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
-        """For each (cluster spec, fault name), the control runs that failed and those that have not been run yet."""
+        """For each (cluster spec, fault name), the control runs that failed or lost quorum, and the pending ones."""
         self._procedure_runs: dict[Case, RunSummary] = {}
         """The control runs that run the procedure, without the fault or with the fault after the last step."""
 
@@ -209,7 +209,8 @@ class Controls:
             summary = self._run(pending[0])  # Keep the case queued until it finishes, so an interrupted run is retried.
             self.run_count += 1
             del pending[0]
-            if summary.has_failed and summary.moments:
+            # A run can pass without quorum, because the lab powers a lost node on again before the final check.
+            if (summary.has_failed or summary.ends_without_quorum) and summary.moments:
                 failed.append((summary.moments[0], summary))
                 yield failed[-1]
 

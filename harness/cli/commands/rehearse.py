@@ -49,7 +49,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
-from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES
@@ -381,8 +381,6 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     budget = parse_duration(options.time_budget) if options.time_budget else None
     script, case = choose_script(context, Path(file), build_lab_spec(context, source), verb or "", node)
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
-    if any(planned.position is Position.TOLERANCE for planned in planned_faults):
-        raise BadInput("--as-is does not support the position tolerance=N", todo="use before, during or after")
     case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.another_leads, hits=planned_faults)
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)

@@ -151,7 +151,7 @@ def test_rehearse_runs_runbook_unchanged(tmp_path: Path) -> None:
     assert result.exit_code == ExitCode.FAILED, result.stderr
     assert "rehearsed: remove kube-ovn-control-plane3, runbook procedure" in result.stdout
     # The runbook does not wait for the first kick to commit, so it violates P4 even without a fault.
-    assert "failures: P4 2" in result.stdout
+    assert "P4 2" in labeled(result.stdout, "failures")[0]
     line = next(line for line in result.stdout.splitlines() if "replay: ovnswap" in line)
     again = ovnswap(*shlex.split(line.partition("replay: ovnswap ")[2]))
     assert again.exit_code == ExitCode.FAILED

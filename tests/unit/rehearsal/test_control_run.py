@@ -318,3 +318,12 @@ def test_late_fault_does_not_exempt_procedure_that_fails_without_it() -> None:
     run = summary("30:after:foreign-pause", FaultContext(3, is_after_last_step=True))
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
     assert not Controls(lambda case: replace(run, case=case)).attribution_reason(run)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("case", "is_unexplained"), [(REMOVE, False), (REPLACE, True)], ids=["remove", "replace"])
+def test_quorum_loss_after_node_loss_is_explained_only_by_two_member_cluster(case: Case, is_unexplained: bool) -> None:
+    run = replace(
+        summary(f"14:before:node-loss@{SECOND}", FaultContext(2, MEMBER), case=case), ends_without_quorum=True
+    )
+    assert Controls().has_unexplained_quorum_loss(run) is is_unexplained
