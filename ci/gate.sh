@@ -22,7 +22,7 @@ die() {
 base=$1 directory=$2
 shift 2
 
-# Take --time-budget out of the options. $budget is in seconds, or empty if the job has no limit of its own.
+# Remove --time-budget from the options. $budget is in seconds, or empty if the job has no limit of its own.
 budget= passed=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
   case $1 in

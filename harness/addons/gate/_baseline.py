@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 
+from harness.addons.gate._baseline_error import UnusableBaseline
 from harness.addons.gate._exemptions import PlanExemptions
 from harness.addons.gate._step_changes import StepChanges, compare_steps
 from harness.addons.gate.cluster_matrix import ClusterVariant
@@ -35,14 +36,6 @@ BaselineRunner = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tu
 
 It yields each case with the baseline's run. It omits the cases that the baseline cannot run, and its exempt runs.
 """
-
-
-class UnusableBaseline(BadInput):
-    """The baseline cannot run any of the cases of the procedure under test."""
-
-    @classmethod
-    def because(cls, baseline: Subject, why: str) -> UnusableBaseline:
-        return cls(f"cannot compare with {baseline.label}", why=why, todo="use another --against")
 
 
 def compare_steps_by_cluster(

@@ -9,7 +9,7 @@ from difflib import SequenceMatcher
 from pathlib import Path
 
 from harness.addons.gate import script_campaign
-from harness.addons.gate._baseline import UnusableBaseline
+from harness.addons.gate._baseline_error import UnusableBaseline
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script

@@ -15,7 +15,8 @@ import click
 
 from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
-from harness.addons.gate._baseline import UnusableBaseline, compare_steps_by_cluster, merge_step_changes
+from harness.addons.gate._baseline import compare_steps_by_cluster, merge_step_changes
+from harness.addons.gate._baseline_error import UnusableBaseline
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
