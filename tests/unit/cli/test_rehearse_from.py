@@ -152,10 +152,10 @@ def test_rehearse_runs_runbook_unchanged(tmp_path: Path) -> None:
     assert "rehearsed: remove kube-ovn-control-plane3, runbook procedure" in result.stdout
     # The runbook does not wait for the first kick to commit, so it violates P4 even without a fault.
     assert "P4 2" in labeled(result.stdout, "failures")[0]
-    line = next(line for line in result.stdout.splitlines() if "replay: ovnswap" in line)
-    again = ovnswap(*shlex.split(line.partition("replay: ovnswap ")[2]))
-    assert again.exit_code == ExitCode.FAILED
-    assert "outcome: unsafe: P4" in again.stdout
+    lines = [line for line in result.stdout.splitlines() if "replay: ovnswap" in line]
+    replays = [ovnswap(*shlex.split(line.partition("replay: ovnswap ")[2])) for line in lines]
+    assert {replay.exit_code for replay in replays} == {ExitCode.FAILED}
+    assert any("outcome: unsafe: P4" in replay.stdout for replay in replays)
     assert "rehearsed:" not in again.stdout, "the replay should be a single run"
 
 
