@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from harness.addons.gate._exposure import ClusterExposure
+from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks.lint import ERROR, ROOT_CAUSE_RULES, LintFinding
-from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
@@ -178,11 +178,7 @@ class GateResult:
 
     @property
     def errors(self) -> tuple[LintFinding, ...]:
-        return tuple(
-            finding
-            for finding in self.findings
-            if finding.level == ERROR or (self.strict and finding.level == "warning")
-        )
+        return select_errors(self.findings, strict=self.strict)
 
     @property
     def root_cause_findings(self) -> tuple[LintFinding, ...]:
@@ -214,18 +210,13 @@ class GateResult:
         """The reason why testing is insufficient to pass, or "" if it is sufficient."""
         if self.subject.verb == PlanVerb.RECOVER and self.subject.procedure != ProcedureName.SCRIPT:
             return "the gate cannot simulate a plan that rebuilds a database from a single copy"
-        if unsupported := next((command for command in self.refused if command.changes or command.decides), None):
-            location = f"line {unsupported.line or '?'}{unsupported.file and f' of {unsupported.file}'}"
-            return f"the lab cannot run {location}: {unsupported.what}"
-        if lines := [str(finding.line) for finding in self.findings if finding.rule == NOT_REACHED]:
-            return f"commands that change the cluster did not run (line{'s' * (len(lines) > 1)} {', '.join(lines)})"
+        if reason := explain_not_simulated(self.findings, self.refused):
+            return reason
         if self.is_idle:
             return (
                 "the program changes only a broken cluster, so no faults were injected; to inject some, run "
                 f"ovnswap rehearse {self.subject.file} --as-is --initial-fault FAULT@NODE --runs N"
             )
-        if self.subject.first_untestable_line:
-            return f"line {self.subject.first_untestable_line} cannot be simulated, and the later commands depend on it"
         if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
         return self._describe_insufficient_runs()

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from math import inf
 from pathlib import Path
 
+from harness.addons.gate._not_simulated import can_lint_in_sandbox, report_unrun_lines
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
@@ -215,7 +216,7 @@ def lint_by_running(
     reported. Raise :class:`BadInput` if the program cannot run here or changes nothing.
     """
     case = build_script_case(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
-    way = INTERPRETED if book and not (book.untried and is_program(subject.file)) else ""
+    way = INTERPRETED if book and not can_lint_in_sandbox(book) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
     baseline = replace(script, way=way).run(case, never)
     if book is None and not baseline.changes and (idle := lint_idle_program(subject, case.spec, baseline)):
@@ -533,7 +534,10 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
             node = observed.node.name if observed is not None and observed.verb == inferred.verb else ""
             procedures = runbook.read_runbook(subject.data, subject.file, baseline.first, node, lab=True)
             read = next(other for other in procedures if other.line == inferred.line)
-            guessed = any(not line.fails for line in read.unclear) and observed is not None
+            is_document = not is_program(subject.file)
+            if is_document:
+                yield from report_unrun_lines(read, baseline)
+            guessed = any(not line.fails for line in read.unclear) and observed is not None and not is_document
             yield from (
                 finding for finding in lint(read, baseline.first) if finding.rule not in LINE_RULES and not guessed
             )

@@ -20,6 +20,7 @@ from harness.addons.gate._baseline import (
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
 from harness.addons.gate._script_summary import summarize_script_run
@@ -206,6 +207,10 @@ def gate_runbook(
     result.findings, result.skipped_variants = (*subject.findings(shapes[0]), *result.findings), tuple(skipped)
     if baseline is not None:
         runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
+    if runner.first.code == 0 and not runner.first.refused:
+        with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
+            as_is.require_lab_dependencies(subject, runner.first)
+            result.findings = tuple(drop_executed_lines(result.findings, subject.to_runbook(shapes[0])[0]))
     runner.add_branch_findings(result, None)
     worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
     result.failures = (*worst, *result.failures[len(worst) :])

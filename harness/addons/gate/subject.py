@@ -23,7 +23,6 @@ from harness.addons.gate.cluster_matrix import (
 )
 from harness.addons.runbooks import lint
 from harness.addons.runbooks import reader as runbook
-from harness.addons.runbooks.command_table import UNKNOWN_HOST
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
@@ -427,12 +426,8 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         procedure = subject.read(view, subject.node or node or default_target_node(inferred.verb, view))
         procedure.simulated_plan()  # Called only for validation: it raises an error if a line cannot be parsed.
         subject.first_untestable_line = procedure.first_unsimulated_line
-        is_manual = any(
-            command.why == UNKNOWN_HOST or re.search(r"\b(?:edit|vim?|nano)\b", command.text)
-            for command in procedure.untried
-        )
         subject.runs_in_lab = bool(procedure.untried) and not (
-            is_manual or procedure.unclear or inferred.verb == PlanVerb.RECOVER or written[1:]
+            procedure.manual_lines or procedure.unclear or inferred.verb == PlanVerb.RECOVER or written[1:]
         )
         yield subject
     if not written:

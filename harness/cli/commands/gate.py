@@ -13,10 +13,12 @@ from pathlib import Path
 
 import click
 
+from harness.addons.cmdline._version_changes import find_requested_releases
 from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
 from harness.addons.gate._baseline import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate._baseline_error import UnusableBaseline
+from harness.addons.gate._not_simulated import select_starting_releases
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
@@ -297,7 +299,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     1 if it detects fewer than 95% of the non-equivalent mutants.
 
     Exit codes: 0 passed within the time budget, 1 failed (a lint error, a failed run, or worse than BASE), 2 invalid
-    input, 7 too few runs for a verdict or for --at-least, or a destructive command did not run, 130 interrupted.
+    input, 7 too few runs for a verdict or for --at-least, or a change to the cluster was not simulated,
+    130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     check_writable(options.path)
@@ -429,9 +432,11 @@ class _GateInput:
         releases = {
             *re.findall(r"(?i)kube-ovn[ :：版本]+v?(1\.\d\d\.\d{1,3})(?!\d)", re.sub(r"\S+/kube-ovn:\S+", "", text))
         }
-        if len(releases) != 1 or "<!-- ovnswap plan" in text or any(subject.saved_plan for subject in self.subjects):
+        if "<!-- ovnswap plan" in text or any(subject.saved_plan for subject in self.subjects):
             return settings
-        release = f"v{releases.pop()}"
+        release = f"v{releases.pop()}" if len(releases) == 1 else ""
+        if not release or release in find_requested_releases(text):  # An upgrade does not start on its target release.
+            return replace(settings, profiles=select_starting_releases(settings.profiles, text))
         print_message(f"on: Kube-OVN {release}, which the file mentions; use --kube-ovn to test another release")
         ovs = "" if keep_ovs else ovs_patch_release(release)
         profiles = (replace(profile, kube_ovn=release, ovs=ovs or profile.ovs) for profile in settings.profiles)
