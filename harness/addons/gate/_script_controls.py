@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 
 from harness.addons.gate._exemptions import PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.runbooks.execution.script_run import INTERPRETED
-from harness.rehearsal.case import Case, Position
+from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import is_same_failure
 from harness.rehearsal.single_run import RunSummary
 
@@ -37,7 +36,7 @@ class ScriptExemptions:
         return ""
 
     def _run_control(self, case: Case) -> RunSummary:
-        hits = tuple(replace(hit, step=0, position=Position.BEFORE) for hit in case.hits)
+        hits = tuple(PlannedFault(0, Position.BEFORE, hit.trouble, hit.node) for hit in case.hits)
         control = Case(SCRIPT_REQUEST, case.spec, hits, moved=case.moved)
         if control not in self._controls:
             self._controls[control] = summarize_script_run(control, _IDLE_SCRIPT.run(control, self._should_stop))

@@ -12,6 +12,7 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.gate._not_simulated import can_lint_in_sandbox, report_unrun_lines
+from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
@@ -36,12 +37,14 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
+from harness.rehearsal._exposure import FailureCost
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
+from harness.report._exposure_text import exposure_data, exposure_facts
 from harness.report.json_data import dump
 from harness.report.rehearsal_text import event_log_lines, summary_data
 from harness.util.phrases import count_noun
@@ -334,11 +337,13 @@ def build_script_case(
     return Case(SCRIPT_REQUEST, inferred, seed=seed)
 
 
-def enumerate_script_faults(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFault]:
+def enumerate_script_faults(
+    spec: ClusterSpec, changes: int, seed: int | None, additional: Sequence[PlannedFault] = ()
+) -> list[PlannedFault]:
     """Return all single faults for a script that makes ``changes`` changes to the cluster ``spec``.
 
     Each fault type is injected on each member before, during and after each change. The list is ordered so that its
-    first entries already cover all changes and as many fault types as possible.
+    first entries already cover all changes and as many fault types as possible. It includes the ``additional`` faults.
     """
     members = spec.node_names()[: spec.members]
     cases = [
@@ -348,6 +353,7 @@ def enumerate_script_faults(spec: ClusterSpec, changes: int, seed: int | None) -
         for position in (Position.BEFORE, Position.DURING, Position.AFTER)
         for node in members
     ]
+    cases += [Case(SCRIPT_REQUEST, spec, (hit,), seed) for hit in additional]
     return [case.hits[0] for case in order_in_rounds(cases)]
 
 
@@ -365,7 +371,8 @@ def rehearse_script(
         if not stop():
             require_changes(script.path, baseline)
         notify(f"fault-free run: {summarize_run(baseline)}")
-        all_faults = enumerate_script_faults(case.spec, len(baseline.changes), case.seed)
+        at_lowest = find_lowest_tolerance_faults(baseline, FAULTS)
+        all_faults = enumerate_script_faults(case.spec, len(baseline.changes), case.seed, at_lowest)
         chosen = [] if baseline.failures else all_faults[: runs if runs is not None or budget else DEFAULT_FAULT_RUNS]
         cases = (replace(case, hits=(hit,)) for hit in chosen)
         outcomes = [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, started_at + (budget or inf))]
@@ -426,6 +433,8 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     if baseline.stopped:
         return report
     report.append(f"faults:  {len(tried.hurt)} of {tried.total} tested, {len(failed)} failed")
+    facts = exposure_facts(measure_script_exposure(baseline), _measure_failure_cost(tried))
+    report += [f"{label + ':':<8} {text}" for label, text in facts]
     report += [
         f"SKIPPED: line {command.line or '?'}: not supported by the lab: {clean(command.what)}"
         for command in tried.unsupported_commands
@@ -444,6 +453,14 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     return report
 
 
+def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
+    cost = FailureCost()
+    for hit, result in tried.hurt:
+        if hit.position is Position.TOLERANCE:
+            cost.add(result.summary(Case(SCRIPT_REQUEST, hits=(hit,))))
+    return cost
+
+
 def _output_tail(result: ScriptRun) -> list[str]:
     return [f"    {clean(line)}" for line in result.output.splitlines()[-10:]]
 
@@ -459,6 +476,9 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
         "calm": {"exitCode": tried.calm.code, "changes": len(tried.calm.changes), "broken": list(tried.calm.failures)},
+        "exposure": exposure_data(
+            measure_script_exposure(tried.calm), _measure_failure_cost(tried), lambda case: f"--at {case.hits[0]}"
+        ),
         "lost": [str(hit) for hit in tried.lost],
         "branches": [asdict(finding) for finding in tried.branches],
         "refused": [asdict(command) for command in tried.unsupported_commands],

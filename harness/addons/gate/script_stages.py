@@ -20,9 +20,11 @@ from harness.addons.gate._baseline import (
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
+from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
@@ -257,15 +259,23 @@ class _ScriptRunner:
             for size in sizes
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
-        hits, count = as_is.enumerate_script_faults(largest, changes, None), changes * len(FAULTS)
+        at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
+        hits, count = as_is.enumerate_script_faults(largest, changes, None, at_lowest), changes * len(FAULTS)
         hits[:count] = sorted(hits[:count], key=lambda hit: hit.step not in changed)
+        first = fault_free_cases[0]
         for hit in hits:
             for stage_case in map(next, turns):
-                node = stage_case.case.spec.node_names()[
-                    largest.node_names().index(hit.node) % stage_case.variant.members
-                ]
-                case = replace(stage_case.case, hits=(replace(hit, node=node),))
-                yield StageCase("faults", stage_case.variant, case, count, hit.step in changed)
+                variant, case = stage_case.variant, stage_case.case
+                if hit.position is not Position.TOLERANCE:
+                    node = case.spec.node_names()[largest.node_names().index(hit.node) % variant.members]
+                    case = replace(case, hits=(replace(hit, node=node),))
+                elif variant.members == first.variant.members:
+                    # The lowest tolerance and the running members are known only for the cluster of the first run.
+                    variant, case = first.variant, replace(first.case, hits=(hit,))
+                else:
+                    node = case.spec.node_names()[first.case.spec.node_names().index(hit.node) % variant.members]
+                    case = replace(case, hits=(PlannedFault(hit.step, Position.DURING, hit.trouble, node),))
+                yield StageCase("faults", variant, case, count, hit.step in changed)
 
     def compare_with(
         self, baseline: Subject, run_baseline: BaselineRunner, result: GateResult, difference: StepChanges
@@ -341,6 +351,7 @@ class _ScriptRunner:
         return replace(
             result,
             findings=tuple(dict.fromkeys(filter(None, waits))),
+            exposures=find_exposures(runs.all_runs, lambda case: measure_script_exposure(self._results[case])),
             failures=tuple(
                 map(self._with_cause, _name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
             ),
