@@ -156,7 +156,7 @@ def test_rehearse_runs_runbook_unchanged(tmp_path: Path) -> None:
     replays = [ovnswap(*shlex.split(line.partition("replay: ovnswap ")[2])) for line in lines]
     assert {replay.exit_code for replay in replays} == {ExitCode.FAILED}
     assert any("outcome: unsafe: P4" in replay.stdout for replay in replays)
-    assert "rehearsed:" not in again.stdout, "the replay should be a single run"
+    assert all("rehearsed:" not in replay.stdout for replay in replays), "the replay should be a single run"
 
 
 @pytest.mark.parametrize(
