@@ -21,6 +21,7 @@ from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violatio
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
 from harness.runner import Pace, Progress, RunResult
+from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 from harness.runner.session import AttemptResult, MonitoredExecutor
 
 if TYPE_CHECKING:

@@ -76,7 +76,7 @@ def last_copies(executor: LabExecutor, view: ClusterView) -> dict[Database, froz
 
 T = TypeVar("T")
 
-_CLOCK_RESOLUTION = 1e-6
+CLOCK_RESOLUTION = 1e-6
 """The shortest sleep, in seconds on the executor's clock, that advances the simulator's clock."""
 
 
@@ -225,10 +225,10 @@ class ObservedExecutor(ExecutorWrapper):
 
     def _poll_while_sleeping(self, seconds: float) -> None:
         until = self.now() + seconds
-        while (remaining := until - self.now()) >= _CLOCK_RESOLUTION:
+        while (remaining := until - self.now()) >= CLOCK_RESOLUTION:
             self.inner.sleep(min(remaining, self.timing.poll))
             last = self.observer.last
-            if last is not None and self.now() - last.at < self.timing.poll - _CLOCK_RESOLUTION:
+            if last is not None and self.now() - last.at < self.timing.poll - CLOCK_RESOLUTION:
                 continue
             # A pause does not depend on the API server. If it is still unreachable afterwards, the next step fails.
             with suppress(OvnswapError):
