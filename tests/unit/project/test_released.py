@@ -134,6 +134,8 @@ def test_released_scenario_passes(commit: str, path: str, tmp_path: Path) -> Non
     for name, content in read_scenarios(commit).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_bytes(content)
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests" / "tiers.toml").touch()  # Since ea76eb52, conftest.py loads a plugin that reads this file.
     (tmp_path / "less_gc.py").write_text("import gc\ngc.set_threshold(100_000)\n")  # as in our own conftest.py
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
     command += ["-p", "less_gc"]
