@@ -158,7 +158,8 @@ class StopCentral(Step):
         return f"pod {pod.name} is still on {pod.node}" if pod is not None else None
 
     def impact(self, forecast: Forecast) -> Impact:
-        stopped = Forecast(*(Standing(forecast.standing(db).members, frozenset()) for db in DATABASES))
+        nb, sb = (Standing(forecast.standing(db).members, frozenset()) for db in DATABASES)
+        stopped = Forecast(nb, sb, forecast.rollout)
         return Impact(stopped, stopped)
 
 

@@ -67,7 +67,8 @@ def remove_kick_first(view, name):
     return _with_steps(view, name, procedures.documented.remove(view, name).steps)
 
 def remove_two_of_three(view, name):
-    kicks = [steps.Remove(database, view.node_ips[0]) for database in DATABASES] if len(view.node_ips) == 3 else []
+    other = next(node.address for node in view.labelled() if node.name != name)
+    kicks = [steps.Remove(database, other) for database in DATABASES] if len(view.node_ips) == 3 else []
     return _with_steps(view, name, [*kicks, *remove(view, name).steps])
 
 def remove_declines(view, name):
