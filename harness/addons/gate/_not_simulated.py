@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from harness.addons.cmdline._version_changes import find_requested_releases
@@ -11,10 +12,11 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import encode_placeholders
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
-from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, unrecognized_line_findings
+from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, unrecognized_line_findings, untried_line_findings
 from harness.addons.runbooks.reader import Runbook
 from harness.cluster import Versions
 from harness.errors import ExitCode
+from harness.procedures.steps import AwaitNotReady
 
 if TYPE_CHECKING:
     from harness.addons.runbooks.execution.script_run import ScriptRun
@@ -65,14 +67,14 @@ def can_lint_in_sandbox(procedure: Runbook) -> bool:
 def drop_executed_lines(findings: Iterable[LintFinding], procedure: Runbook) -> list[LintFinding]:
     """Remove the NOT-TRIED findings of ``procedure`` that no longer apply, because a lab has run the file.
 
-    The run itself reports the commands that the lab refused.
+    The run itself reports the commands that the lab refused. A document keeps the findings for its manual lines.
     """
-    manual_lines = procedure.manual_lines
+    manual_lines = frozenset() if is_program(procedure.name) else procedure.manual_lines
     return [finding for finding in findings if finding.rule != NOT_TRIED or finding.line in manual_lines]
 
 
 def report_unrun_lines(document: Runbook, run: ScriptRun) -> list[LintFinding]:
-    """Return a NOT-UNDERSTOOD error for each unrecognized line of ``document`` that ``run`` does not clear.
+    """Return a finding for each unrecognized or manual line of ``document`` that ``run`` does not clear.
 
     The simulated operator skips commands that are only mentioned, and continues after a command that kubectl rejects.
     A healthy cluster at the end of the run therefore says nothing about those lines.
@@ -83,7 +85,24 @@ def report_unrun_lines(document: Runbook, run: ScriptRun) -> list[LintFinding]:
         for line in document.unclear
         if not line.fails and (line.is_mention or (has_usage_error and "kubectl" in line.text))
     ]
-    return list(unrecognized_line_findings(document.name, lines))
+    manual_commands = [command for command in document.untried if command.line in document.manual_lines]
+    return [*unrecognized_line_findings(document.name, lines), *untried_line_findings(document.name, manual_commands)]
+
+
+def drop_harmless_lines(document: Runbook, run: ScriptRun) -> Runbook:
+    """Return ``document`` without the unrecognized lines that, according to ``run``, are not part of the procedure.
+
+    Lint does not report missing steps while such lines remain. A line stays if it changes the membership or its
+    settings, or if it only queries the cluster, because it may then be a check.
+    """
+    if run.code != 0 or run.refused:
+        return document
+    # The observer adds AwaitNotReady to any change that is made while a pod is not Ready.
+    step_lines = {run.changes[number - 1].line for number, step in run.made if not isinstance(step, AwaitNotReady)}
+    query_lines = {call.line for call in run.calls} - {change.line for change in run.changes}
+    kept = step_lines | query_lines
+    unclear = tuple(line for line in document.unclear if line.fails or line.is_mention or line.line in kept)
+    return replace(document, unclear=unclear)
 
 
 def select_starting_releases(profiles: Sequence[Versions], text: str) -> tuple[Versions, ...]:

@@ -10,7 +10,7 @@ from fake_kube.store import WatchEvent
 from harness.addons.cmdline._other_workloads import find_other_workloads
 from harness.addons.cmdline._version_changes import describe_version_change
 
-_WORKLOAD_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
+_WORKLOAD_KINDS = ("Deployment", "DaemonSet")
 
 
 def watch_image_changes(kube: Cluster, report: Callable[[str], None]) -> None:
@@ -57,7 +57,7 @@ def targets_absent_application(kube: Cluster, arguments: Sequence[str]) -> bool:
     if targets is None:
         return False
     existing = set(kube.nodes)  # A script that passes a node's name instead of a pod's must still fail.
-    for kind in (*_WORKLOAD_KINDS, "Pod"):
+    for kind in (*_WORKLOAD_KINDS, "StatefulSet", "Pod"):
         for item in kube.store.list(kind, targets.namespace) if kind in kube.store.resources else ():
             existing |= {item["metadata"]["name"], *(item["metadata"].get("labels") or {}).values()}
     return existing.isdisjoint(targets.names)

@@ -30,7 +30,7 @@ REBUILD_REASONS = (UNVERIFIED_FILE, PLUGIN_RESTORE)
 
 Such a command marks a procedure as a recovery.
 """
-NO_MATCHING_RULE = "no lint rule covers this command, so its effect on the members can only be found by running it"
+NO_MATCHING_RULE = "no lint rule covers this command, and no lab could run it"
 _KNOWN_WITHOUT_STEP = re.compile(
     r"kubectl (?:ko (?:[ns]b restore|reload|\w+ctl)|apply|create|replace|edit|run|debug|patch|set|annotate|rollout undo"
     r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh|\S*/|.*cluster/)"

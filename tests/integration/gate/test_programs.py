@@ -480,7 +480,7 @@ CRICTL = "ssh kube-ovn-control-plane 'crictl stop $(crictl ps -q --name ovn-cent
 @pytest.mark.parametrize(
     ("text", "verdict"),
     [
-        (f"{KUBECTL} set image ds/kube-ovn-pinger pinger=a:1\n{KUBECTL} rollout status ds/kube-ovn-pinger", "passed"),
+        (f"{KUBECTL} set image ds/kube-ovn-pinger pinger=a:1\n{KUBECTL} rollout status ds/kube-ovn-pinger", "nothing"),
         (f"{KUBECTL} scale deploy kube-ovn-monitor --replicas=0", "passed"),
         (CRICTL, "passed"),
         ("ssh kube-ovn-control-plane 'crictl ps -q --name ovn-central | xargs -r crictl stop'", "passed"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine
+from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine, UnsimulatedCommand
 from harness.addons.runbooks.lint import checks
 from harness.addons.runbooks.lint._conversion import check_standalone_conversion
 from harness.addons.runbooks.lint.base import (
@@ -119,14 +119,7 @@ def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
             runbook.name, runbook.unclear, suggest_sandbox(runbook.name) if runbook.exported is None else ""
         )
     ]
-    for command in runbook.untried:
-        fix = (
-            "test this command on a disposable cluster. To check the commands after it, copy them to a separate "
-            "file and run ovnswap gate on that file"
-        )
-        if command.why == UNKNOWN_HOST:
-            fix = f"name the node in the text directly above the command, or write: ssh NODE {command.text[:80]}"
-        findings.append(build_line_finding(NOT_TRIED, runbook.name, command.line, command.text[:160], fix, command.why))
+    findings += untried_line_findings(runbook.name, runbook.untried)
     has_unknown_lines = runbook.exported is None and any(not unclear_line.fails for unclear_line in runbook.unclear)
     for lint_rule in RULES:
         if runbook.verb not in lint_rule.verbs or (context.has_unknown_writes and lint_rule.id in OMISSION_RULES):
@@ -152,6 +145,18 @@ def unrecognized_line_findings(
         else:
             why = "its effect is not known, so a missing step cannot be detected"
             yield build_line_finding(NOT_UNDERSTOOD, name, line.line, f"not understood: {text}", fix + alternative, why)
+
+
+def untried_line_findings(name: str, commands: Iterable[UnsimulatedCommand]) -> Iterator[LintFinding]:
+    """Yield a NOT-TRIED warning for each of the ``commands`` of the file ``name``."""
+    for command in commands:
+        fix = (
+            "test this command on a disposable cluster. To check the commands after it, copy them to a separate "
+            "file and run ovnswap gate on that file"
+        )
+        if command.why == UNKNOWN_HOST:
+            fix = f"name the node in the text directly above the command, or write: ssh NODE {command.text[:80]}"
+        yield build_line_finding(NOT_TRIED, name, command.line, command.text[:160], fix, command.why)
 
 
 def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
