@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from math import inf
 from pathlib import Path
 
-from harness.addons.gate._not_simulated import can_lint_in_sandbox, report_unrun_lines
+from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
 from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
@@ -66,7 +66,9 @@ NO_PROGRAM = re.compile(
 )
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
-MISSING_DEPENDENCY = re.compile(rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*")
+MISSING_DEPENDENCY = re.compile(
+    rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*|^(?:(?:ba)?sh|sed|python3?|error): .*[Nn]o such file or directory.*"
+)
 """Output that indicates that a script needs a program, file or object that the lab does not have."""
 DEFAULT_FAULT_RUNS = 12
 """The default number of runs with a fault. It is small because each run takes seconds."""
@@ -557,6 +559,7 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
             is_document = not is_program(subject.file)
             if is_document:
                 yield from report_unrun_lines(read, baseline)
+                read = drop_harmless_lines(read, baseline)
             guessed = any(not line.fails for line in read.unclear) and observed is not None and not is_document
             yield from (
                 finding for finding in lint(read, baseline.first) if finding.rule not in LINE_RULES and not guessed
