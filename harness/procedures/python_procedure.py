@@ -23,6 +23,7 @@ from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.procedures import steps
 from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
+from harness.procedures.steps.base import set_origin
 
 if TYPE_CHECKING:
     from harness.procedures.membership import PlanOptions
@@ -194,7 +195,8 @@ def _normalize(plan: Plan, view: ClusterView) -> Plan:
                 f"step {number} is a {type(step).__name__}, not an instance of a class in harness.procedures.steps"
             )
     loaded = load(json.dumps(plan.as_dict()), "the result")
-    for number, step in enumerate(loaded.steps, 1):
+    for number, (step, original) in enumerate(zip(loaded.steps, plan.steps, strict=True), 1):
+        set_origin(step, original.origin)
         if not (step.title and step.commands(view) is not None):
             raise BadInput(f"step {number} cannot be displayed")
     return replace(loaded, bound=None, lab=None)

@@ -16,6 +16,7 @@ from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
+from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.util.quoting import word
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
@@ -124,6 +125,18 @@ class Step:
         if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # Do not register shared base classes.
             STEP_CLASSES_BY_NAME[cls.__name__] = cls
 
+    def __post_init__(self) -> None:
+        if (origin := find_origin()) is not None:
+            set_origin(self, origin)
+
+    @property
+    def origin(self) -> StepOrigin | None:
+        """The line of the user's code that created the step, or None if ovnswap created it or loaded it from a file.
+
+        It is not a field, so it does not affect equality, digests or saved plans.
+        """
+        return getattr(self, "_origin", None)
+
     @property
     def title(self) -> str:
         """The formatted :attr:`heading`. Subclasses override this if a template is not enough."""
@@ -230,6 +243,11 @@ class Removal(Step):
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.with_member_removed(self.database, host_of(self.address))
         return Impact(after, after)
+
+
+def set_origin(step: Step, origin: StepOrigin | None) -> None:
+    """Record the line that created ``step``, or the step that it is a copy of."""
+    object.__setattr__(step, "_origin", origin)
 
 
 def optional_field(default: Any) -> Any:
