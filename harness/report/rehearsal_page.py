@@ -8,8 +8,9 @@ from harness.cluster.recording import Recording
 from harness.procedures.steps import Step
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.faults.catalogue import FAULTS
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.report._exposure_text import exposure_facts
+from harness.report._lab_origin import LabOrigin
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.rehearsal_plan import STEP_HEADINGS, step_rows
 from harness.report.rehearsal_text import (
@@ -25,7 +26,13 @@ from harness.util.quoting import clean
 
 
 def rehearsal_page(
-    rehearsal: Rehearsal, recordings: Sequence[Recording], steps: Sequence[Step] = (), baseline: Recording | None = None
+    rehearsal: Rehearsal,
+    recordings: Sequence[Recording],
+    steps: Sequence[Step] = (),
+    baseline: Recording | None = None,
+    *,
+    fault_free: RunSummary | None = None,
+    origin: LabOrigin = LabOrigin(),
 ) -> Page:
     """Return the HTML report of the rehearsal result ``rehearsal``.
 
@@ -49,6 +56,11 @@ def rehearsal_page(
         ("exempt runs", f"{tally.exempt_runs} (left out of the longest times)"),
         ("coverage", describe_coverage(tally, rehearsal.cells)),
     ]
+    if origin.collected_at is not None:
+        facts.append(("collected", f"{origin.collected_at:%Y-%m-%d %H:%M:%S} UTC"))
+    facts += [("assumed", clean(assumption)) for assumption in origin.assumptions]
+    if fault_free is not None:
+        facts.append(("longest write stall without faults", f"{max(fault_free.stalls):.0f} s"))
     facts += [(f"longest {METRIC_NAMES[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
     other_failures = tuple(
         (failure.verdict.value, str(failure.count), clean(failure.words))

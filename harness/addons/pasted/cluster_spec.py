@@ -14,9 +14,11 @@ import ipaddress
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
 from pathlib import Path
 from typing import Protocol
 
+from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
@@ -74,6 +76,8 @@ class LabFromFiles:
 
     spec: ClusterSpec
     assumptions: tuple[str, ...]
+    collected_at: datetime | None = None
+    """The time at which the newest cluster file was collected, or None if no file records it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +170,8 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         version_compatibility=CHART_V2_VERSION_COMPATIBILITY,
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
-    return LabFromFiles(with_installation(spec, view) if view is not None else spec, tuple(assumptions))
+    collected_at = max(filter(None, (collection_time(text.content) for text in texts)), default=None)
+    return LabFromFiles(with_installation(spec, view) if view is not None else spec, tuple(assumptions), collected_at)
 
 
 # Reading the input files.
