@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from harness.cluster import Database
+from harness.cluster._explanation import Explanation
 from harness.cluster.client_history import History
 
 
@@ -122,7 +123,7 @@ class Recording:
 
     ``margins`` has each database's fault tolerance over time, and ``marks`` has the events. ``focus_time`` is the time
     of the first failure, or else of the last fault. ``messages`` are the Raft messages around that time, which only
-    the ``sim`` backend captures. ``node_names`` maps hosts to node names.
+    the ``sim`` backend captures. ``node_names`` maps hosts to node names. ``explanation`` is set if the run failed.
     """
 
     backend: str
@@ -137,6 +138,7 @@ class Recording:
     history: History | None = None
     messages: tuple[RecordedMessage, ...] = ()
     node_names: dict[str, str] = field(default_factory=dict)
+    explanation: Explanation | None = None
 
     @property
     def bad(self) -> bool:

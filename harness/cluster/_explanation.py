@@ -1,0 +1,116 @@
+"""The explanation of a failed run, which pytest, the gate, rehearsals and the HTML reports all show."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from harness.util.quoting import clean
+
+
+def format_clock(seconds: float) -> str:
+    """Format a time on the executor's clock as minutes and seconds, for example 75 as ``1:15``."""
+    minutes, rest = divmod(max(0, round(seconds)), 60)
+    return f"{minutes}:{rest:02d}"
+
+
+@dataclass(frozen=True, slots=True)
+class StepReference:
+    """A step of a plan. ``file`` and ``line`` locate the code that created it, and are "" and 0 if that is unknown."""
+
+    number: int
+    title: str
+    file: str = ""
+    line: int = 0
+
+    def __str__(self) -> str:
+        location = f" ({self.file}:{self.line})" if self.file else ""
+        return f"step {self.number}, {self.title}{location}"
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """The first thing that went wrong in a run, and how it came about.
+
+    Attributes:
+        problem: The first violation. It is "" if the only known problem is that ``stopped_step`` did not finish.
+        causing_step: The step that caused the problem, or None if no step did.
+        other_cause: The cause if it is not a step, such as an injected fault, or "".
+        events: The few events that connect the cause with the problem, as (time, description) pairs.
+        stopped_step: The first step that did not finish, or None.
+        stop_reason: The reason why that step did not finish.
+        reruns: One description for each distinct result of the later attempts.
+        fix: The usual remedy, or "".
+    """
+
+    problem: str = ""
+    causing_step: StepReference | None = None
+    other_cause: str = ""
+    events: tuple[tuple[float, str], ...] = ()
+    stopped_step: StepReference | None = None
+    stop_reason: str = ""
+    reruns: tuple[str, ...] = ()
+    fix: str = ""
+
+    @property
+    def step(self) -> StepReference | None:
+        """The step that the author of the procedure should read first."""
+        return self.causing_step or self.stopped_step
+
+    def lines(self) -> list[str]:
+        """Return the explanation as lines of text, without control characters."""
+        stop = f"{self.stopped_step} did not finish: {self.stop_reason}" if self.stopped_step is not None else ""
+        lines = [self.problem or stop]
+        if cause := self.causing_step or self.other_cause:
+            lines.append(f"caused by {cause}")
+        lines = [clean(line) for line in lines]
+        lines += [f"  {format_clock(at)}  {clean(description)}" for at, description in self.events]
+        if self.problem and stop:
+            lines.append(f"then {clean(stop)}")
+        lines += [f"then {clean(rerun)}" for rerun in self.reruns]
+        if self.fix:
+            lines.append(f"fix: {clean(self.fix)}")
+        return lines
+
+    def __str__(self) -> str:
+        return "\n".join(self.lines())
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the explanation as JSON data."""
+        return {
+            "problem": self.problem or None,
+            "causingStep": _step_data(self.causing_step),
+            "otherCause": self.other_cause or None,
+            "events": [{"at": at, "what": description} for at, description in self.events],
+            "stoppedStep": _step_data(self.stopped_step),
+            "stopReason": self.stop_reason or None,
+            "reruns": list(self.reruns),
+            "fix": self.fix or None,
+        }
+
+    def map_steps(self, convert: Callable[[StepReference], StepReference]) -> Explanation:
+        """Return a copy in which ``convert`` has been applied to the causing step and to the stopped step."""
+        return replace(
+            self,
+            causing_step=self.causing_step and convert(self.causing_step),
+            stopped_step=self.stopped_step and convert(self.stopped_step),
+        )
+
+    def map_text(self, convert: Callable[[str], str]) -> Explanation:
+        """Return a copy in which ``convert`` has been applied to every message, for example to rename the nodes."""
+        return replace(
+            self.map_steps(lambda step: replace(step, title=convert(step.title))),
+            problem=convert(self.problem),
+            other_cause=convert(self.other_cause),
+            events=tuple((at, convert(description)) for at, description in self.events),
+            stop_reason=convert(self.stop_reason),
+            reruns=tuple(map(convert, self.reruns)),
+            fix=convert(self.fix),
+        )
+
+
+def _step_data(step: StepReference | None) -> dict[str, Any] | None:
+    if step is None:
+        return None
+    return {"number": step.number, "title": step.title, "file": step.file or None, "line": step.line or None}
