@@ -17,3 +17,6 @@ class LabOrigin:
 
     collected_at: datetime | None = None
     assumptions: tuple[str, ...] = ()
+
+
+UNKNOWN_ORIGIN = LabOrigin()

@@ -10,7 +10,7 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.report._exposure_text import exposure_facts
-from harness.report._lab_origin import LabOrigin
+from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.rehearsal_plan import STEP_HEADINGS, step_rows
 from harness.report.rehearsal_text import (
@@ -32,7 +32,7 @@ def rehearsal_page(
     baseline: Recording | None = None,
     *,
     fault_free: RunSummary | None = None,
-    origin: LabOrigin = LabOrigin(),
+    origin: LabOrigin = UNKNOWN_ORIGIN,
 ) -> Page:
     """Return the HTML report of the rehearsal result ``rehearsal``.
 
