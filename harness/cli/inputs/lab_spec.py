@@ -25,8 +25,15 @@ def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_de
 
     Raise :class:`BadInput` for invalid files and for options that have no effect.
     """
+    return _build_lab(context, source, is_input_described=is_input_described).spec
+
+
+def _build_lab(
+    context: click.Context, source: ClusterSource, *, is_input_described: bool = False
+) -> cluster_spec.LabFromFiles:
+    """Implement :func:`build_lab_spec`, and also return the assumptions and the collection time of the input files."""
     if not source.files:
-        return source.spec()
+        return cluster_spec.LabFromFiles(source.spec(), ())
     for name in ("members", "spares"):
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             raise BadInput(
@@ -52,5 +59,5 @@ def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_de
             "note: this backend creates new databases; only the simulator reproduces the Raft terms and logs in "
             "the input"
         )
-        return replace(cluster.spec, files=())
-    return cluster.spec
+        return replace(cluster, spec=replace(cluster.spec, files=()))
+    return cluster
