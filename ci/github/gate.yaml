@@ -14,7 +14,7 @@ jobs:
       - uses: actions/setup-python@v7
         with: {python-version: "3.12"}
       - run: pip install "ovnswap @ $OVNSWAP" pytest hypothesis
-      # `python -m` adds the repository's root to the import path, so scenarios can import your own procedures.
+      # With `python -m`, scenarios can import runbooks/ even if your pytest configuration does not set pythonpath.
       - run: python -m pytest scenarios/
   gate:
     runs-on: ubuntu-24.04

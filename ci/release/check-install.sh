@@ -2,7 +2,7 @@
 # Usage: ci/release/check-install.sh WHEEL|SDIST|git+URL
 #
 # Install ovnswap in a new virtual environment, and use it outside the checkout: create a project with `ovnswap init`,
-# run its scenarios, run a rehearsal, and run installed_checks.py. If a compiled wheel is for another version of Python
+# run its scenarios, the gate, a rehearsal and installed_checks.py. If a compiled wheel is for another version of Python
 # than $PYTHON, micromamba provides that version.
 set -euo pipefail
 # shellcheck source=ci/release/common.sh
@@ -35,6 +35,7 @@ cp "$ROOT/tests/data/released/modules.txt" checks/
 ovnswap --version
 ovnswap init
 pytest -q scenarios/
+ovnswap gate runbooks.ours:remove --members 3 --runs 5 --replays 0
 ovnswap rehearse replace kube-ovn-control-plane3 --with kube-ovn-control-plane4 --runs 10 --jobs 2
 EXPECTED_BUILD=$build EXPECTED_VERSION=$VERSION pytest -q checks/
 echo "passed: $build installation from $1"

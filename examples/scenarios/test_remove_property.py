@@ -1,19 +1,24 @@
 """A property test: removing a node keeps quorum, for any cluster size, target and schedule.
 
-To test your own procedure, replace ``guarded.remove`` with it.
+It tests the procedure in runbooks/ours.py.
 """
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, Tape, scenario
 from harness.cluster.spec import TODAY
-from harness.procedures import guarded
+from runbooks import ours
 
 
 @pytest.mark.ovn(backends=["sim"])  # Only the simulator can control the schedule.
-@settings(max_examples=20, derandomize=True)  # Optional: the same few examples on every run, as CI needs.
+@settings(
+    max_examples=20,
+    derandomize=True,  # Generate the same examples on every run, as CI needs.
+    phases=[Phase.explicit, Phase.generate],  # Do not shrink, because a smaller seed is not a simpler schedule.
+    report_multiple_bugs=False,  # Stop at the first failure.
+)
 @given(
     members=st.integers(3, 5),
     role=st.sampled_from(["leads-neither", "leads-nb", "leads-sb", "leads-both"]),
@@ -24,7 +29,7 @@ def test_remove_never_loses_quorum(ovn, members, role, seed):
     with ovn.closing(ClusterSpec(members=members, versions=TODAY), Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)
 
-        outcome = scenario.swap(cluster, guarded.remove(cluster.view(), old_node))
+        outcome = scenario.swap(cluster, ours.remove(cluster.view(), old_node))
 
         scenario.assert_quorum_never_lost(outcome)
         scenario.assert_end(outcome)

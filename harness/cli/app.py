@@ -58,7 +58,7 @@ COMMAND_GROUPS = {
     "Check runbooks and scripts": {
         "lint": "Report the problems in a runbook, line by line.",
         "gate": "Test runbooks and procedures in CI, with a pass or fail result.",
-        "init": "Add example scenarios and a CI workflow to a repository.",
+        "init": "Create a project with a procedure, scenarios and a CI workflow.",
     },
     "Practice": {"lab": "Practice with kubectl on a simulated cluster."},
     "Set up the shell": {"completion": "Print the completion script for bash, zsh or fish."},

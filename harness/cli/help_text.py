@@ -35,7 +35,7 @@ EXAMPLES = {
     "convert": ("ovnnb_db.db nb.backup", "nb.backup repaired.backup --drop-overwritten"),
     "lint": ("replace-node.md", "replace-node.sh cluster.txt -o sarif -f lint.sarif"),
     "gate": ("replace-node.sh cluster.txt", "--controller ./manager --manifests deploy.yaml"),
-    "init": ("", "../runbooks"),
+    "init": ("", "ovn-maintenance"),
     "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }
 """Two example argument lists for each command that does not take an operation such as ``remove``."""

@@ -1,47 +1,80 @@
-"""``ovnswap init``: add example scenarios and a CI workflow to a repository."""
+"""``ovnswap init``: create a project with a procedure, its scenarios and a CI workflow."""
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import click
 
 from harness.cli.help_text import SectionCommand
+from harness.cli.inputs._pytest_config import find_pytest_config
 from harness.cli.output import print_message
 from harness.errors import BadInput
 from harness.util.shipped import shipped_path
 
 EXAMPLE_SCENARIOS = ("test_replace.py", "test_remove_property.py")
 WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"
+_PYTEST_CONFIG = "pytest.ini"
+_SOURCES = {
+    "runbooks/ours.py": "examples/runbooks/ours.py",
+    **{f"scenarios/{name}": f"examples/scenarios/{name}" for name in EXAMPLE_SCENARIOS},
+    _PYTEST_CONFIG: "examples/pytest.ini",
+    WORKFLOW_PATH: "ci/github/gate.yaml",
+    "ci/gate.sh": "ci/gate.sh",
+}
+"""Maps each file of a new project to the shipped file that it is a copy of."""
 
 
 @click.command(cls=SectionCommand)
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
 def init(directory: Path) -> None:
-    """Add example scenarios and a CI workflow to a repository.
+    """Create a project with a procedure, scenarios and a CI workflow.
 
-    The workflow runs the scenarios and gates changed runbooks and procedures. Existing files are never overwritten.
+    The workflow runs the scenarios and gates changed runbooks and procedures. DIRECTORY is created if necessary.
+    Existing files are never overwritten.
     """
-    if not directory.is_dir():
-        raise BadInput(f"{directory} is not a directory", todo="pass the root directory of your repository")
-    files = {
-        **{f"scenarios/{name}": shipped_path(f"examples/scenarios/{name}").read_bytes() for name in EXAMPLE_SCENARIOS},
-        WORKFLOW_PATH: shipped_path("ci/github/gate.yaml").read_bytes(),
-        "ci/gate.sh": shipped_path("ci/gate.sh").read_bytes(),
-    }
-    for name, text in files.items():
-        path = directory / name
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            with path.open("xb") as file:
-                file.write(text)
-            if path.suffix == ".sh":
-                path.chmod(0o755)
-        except FileExistsError:
-            print_message(f"already exists, not changed: {path}")
-        except OSError as error:
-            raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another directory") from None
-        else:
-            click.echo(f"written: {path}")
-    click.echo("next: pytest scenarios/   (requires: pip install pytest hypothesis)")
-    click.echo(f"      put your runbooks and procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
+    config = find_pytest_config(directory)
+    for name, source in _SOURCES.items():
+        if name != _PYTEST_CONFIG or config is None:
+            _write_new_file(directory / name, shipped_path(source).read_bytes())
+
+    pytest_command = "pytest scenarios/"
+    if config is not None and not _is_generated_config(config, directory):
+        print_message(
+            f"pytest is already configured in {config}, not changed; "
+            "to run plain pytest, make sure that its pythonpath includes the directory that contains runbooks/"
+        )
+        pytest_command = f"python -m {pytest_command}"  # This form adds the current directory to the import path.
+    commands = [f"{pytest_command}   (requires: pip install pytest hypothesis)", "ovnswap gate runbooks.ours:remove"]
+    if directory.resolve() != Path.cwd():
+        commands.insert(0, f"cd {shlex.quote(str(directory))}")
+    click.echo("next: " + "\n      ".join(commands))
+    click.echo(f"      then edit runbooks/ours.py, and set OVNSWAP in {WORKFLOW_PATH}")
+
+
+def _is_generated_config(config: Path, directory: Path) -> bool:
+    """Return whether ``config`` is the unmodified pytest.ini that an earlier call wrote to ``directory``."""
+    if config != directory / _PYTEST_CONFIG:
+        return False
+    return config.read_bytes() == shipped_path(_SOURCES[_PYTEST_CONFIG]).read_bytes()
+
+
+def _write_new_file(path: Path, content: bytes) -> None:
+    """Create ``path`` and its directory. If the path exists, even as a broken link, only report that."""
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        seen = f"cannot create the directory {path.parent}: {error.strerror or error}"
+        raise BadInput(seen, todo="choose another directory") from None
+    try:
+        with path.open("xb") as file:
+            file.write(content)
+        if path.suffix == ".sh":
+            path.chmod(0o755)
+    except FileExistsError:
+        print_message(f"already exists, not changed: {path}")
+    except OSError as error:
+        raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another directory") from None
+    else:
+        click.echo(f"written: {path}")
