@@ -8,6 +8,8 @@ from typing import Any
 
 import click
 
+from harness.cli.help_text import ALL_HELP
+
 ROLE_ALIASES = {"old-node": "leaver", "new-node": "newcomer"}
 """Maps the preferred name of a role in ``rehearse --at`` to the name that rehearsals use and store."""
 
@@ -32,10 +34,18 @@ class AliasedOption(click.Option):
         value = os.environ.get(variable_name(prefix, self.opts[0])) if prefix else None
         return value or super().resolve_envvar_value(ctx)
 
+    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
+        """Return the option's line in the help. Only ``--help-all`` shows the old name."""
+        record = super().get_help_record(ctx)
+        if record is None or ctx.meta.get(ALL_HELP):
+            return record
+        names, description = record
+        return names.replace(f", {self.opts[1]}", ""), description
+
 
 def aliased_option(preferred: str, legacy: str, parameter: str, **settings: Any) -> Callable[[Any], Any]:
     """Declare an option that has a ``preferred`` name and a ``legacy`` name.
 
-    Help shows the preferred name first. If the environment variables of both names are set, the preferred one wins.
+    If the environment variables of both names are set, the preferred one takes precedence.
     """
     return click.option(preferred, legacy, parameter, cls=AliasedOption, **settings)

@@ -76,6 +76,15 @@ def test_help_shows_preferred_name_first(command: str, preferred: str, original:
     assert f"{preferred}, {original}" in ovnswap(*command.split(), "--help-all").stdout
 
 
+@pytest.mark.parametrize(
+    ("command", "preferred", "original"), [("abort", "--rollback", "--back"), (REHEARSE, "--no-faults", "--calm")]
+)
+def test_short_help_omits_original_name(command: str, preferred: str, original: str) -> None:
+    words = ovnswap(*command.split(), "-h").stdout.replace(",", " ").split()
+    assert preferred in words
+    assert original not in words
+
+
 def test_new_environment_variable_takes_precedence_over_original_one() -> None:
     assert parse("abort", OVNSWAP_ABORT_ROLLBACK="0", OVNSWAP_ABORT_BACK="1").params["back"] is False
     assert parse(PLAN, OVNSWAP_INITIAL_FAULT="wipe@a", OVNSWAP_BEGIN="wipe@b").params["begin"] == ("wipe@a",)
