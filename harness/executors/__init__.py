@@ -66,7 +66,7 @@ def import_backend(backend: str) -> None:
         importlib.import_module(f"harness.executors.{backend}.executor")
 
 
-def create(backend: str, spec: ClusterSpec, *, tape: Tape | None = None, keep: bool = False) -> LabExecutor:
+def create(backend: str, spec: ClusterSpec, tape: Tape | None = None, *, keep: bool = False) -> LabExecutor:
     """Create a cluster from ``spec`` and wait until every member is an up-to-date voter. The caller must close it.
 
     ``tape`` supplies the simulator's random delays and event order. By default, there is no random variation. With

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from contextlib import closing
 from importlib import import_module
 from pathlib import Path
 
@@ -31,6 +32,12 @@ def test_every_public_name_exists_and_is_documented() -> None:
     assert set(harness.__all__) <= set(dir(harness))
     with pytest.raises(AttributeError, match="no attribute 'nothing'"):
         harness.nothing  # type: ignore[attr-defined]  # noqa: B018
+
+
+def test_create_cluster_accepts_tape_as_positional_argument() -> None:
+    schedule = harness.Tape(seed=5)
+    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1), schedule)) as cluster:
+        assert cluster.tape is schedule
 
 
 def test_type_checking_imports_match_public_names() -> None:
