@@ -29,6 +29,8 @@ _READ_ONLY_COMMAND_PATTERN = re.compile(
     r"(get|describe|logs|events?|api-resources|version|explain|wait|top|auth|cluster-info|config"
     r"|diff|rollout (status|history)|ko (nb|sb) (status|dbstatus))\b"
     r"|cluster/(status|cid|sid)|get-db-storage-status| (ls|cat) "
+    # collect.sh runs this check through a shell, and passes the command and the database as the last arguments.
+    r"|-- ovsdb-tool check-cluster [\w/.]+(' [ns]b)?$"
 )
 
 

@@ -60,6 +60,15 @@ def test_kubectl_subcommand_is_recognized_after_global_options() -> None:
     assert not verdict.timed_command(0.0, ("kubectl", "-n", "logs", "delete", "pod", "a")).is_read_only
 
 
+def test_database_file_check_is_read_only_unless_other_commands_follow() -> None:
+    prefix = "kubectl -n kube-system exec ovn-central-0 -c ovn-central --"
+    check = "ovsdb-tool check-cluster /etc/ovn/ovnsb_db.db"
+    through_shell = (*prefix.split(), "sh", "-c", "SCRIPT", "sh", f"{prefix} {check}", "sb")  # As in collect.sh.
+    assert verdict.timed_command(0.0, through_shell).is_read_only
+    assert verdict.timed_command(0.0, f"{prefix} {check}".split()).is_read_only
+    assert not verdict.timed_command(0.0, (*prefix.split(), "sh", "-c", f"{check} || rm /etc/ovn/*")).is_read_only
+
+
 def test_summary_reports_write_stall_and_preceding_command(cluster: SimulatedExecutor) -> None:
     practice, clock = start_practice(cluster)
     clock.skip(30)
