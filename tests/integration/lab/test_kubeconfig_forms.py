@@ -25,7 +25,7 @@ from tests.support.lab.kubeconfigs import CONTEXT, PLUGIN_API, PROXIED_HOST, Set
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
 from tests.support.paths import ROOT
 
-DOC_PATH = ROOT / "docs" / "how-to" / "connect-to-a-cluster.md"
+DOC_PATH = ROOT / "docs" / "internals" / "kubeconfig-tests.md"
 PASSWORD = "p@ss:w/rd-of-the-proxy"
 LOGIN = f"carol:{quote(PASSWORD, safe='')}@"
 PROXIED = "alice, through the proxy"

@@ -41,7 +41,7 @@ class Example:
 def parse_examples(text: str) -> list[Example]:
     examples: list[Example] = []
     for block in CONSOLE_BLOCK.findall(text):
-        for entry in re.split(r"(?m)^\$ ", block)[1:]:
+        for entry in re.split(r"(?m)^\$ ", block.replace("\\\n", ""))[1:]:
             command, _, output = entry.partition("\n")
             if command == "echo $?":
                 examples[-1].exit_code = int(output)
@@ -139,3 +139,4 @@ def test_readme_commands_for_cluster_file_run_in_lab(tmp_path: Path) -> None:
     result = run_command(["ovnswap", "lab", "--", "sh", "-ec", script], tmp_path, tmp_path / "state")
     assert result.returncode == 0, result.stdout
     assert re.search(r"(?m)^safe to work", result.stdout)
+    assert re.search(r"\d+ commands run, 0 of which", result.stdout), "collect.sh is read-only"

@@ -125,6 +125,12 @@ def test_readme_uses_existing_make_targets() -> None:
     assert targets <= set(re.findall(r"(?m)^([a-z-]+):", (ROOT / "Makefile").read_text(encoding="utf-8")))
 
 
+def test_reference_lists_every_command() -> None:
+    tables = REFERENCE.read_text(encoding="utf-8").split("### ")[0]
+    listed = set(re.findall(r"`(?:ovnswap )?([a-z]+)\b", tables))
+    assert set(cli.list_commands(click.Context(cli))) <= listed
+
+
 def test_reference_lists_every_exit_code() -> None:
     text = REFERENCE.read_text(encoding="utf-8")
     codes = text.split("## Exit codes")[1].split("## JSON")[0]
