@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
@@ -27,16 +28,27 @@ VERDICT_MARKS = {
     **dict.fromkeys((STOPPED_ON_REQUEST, "interrupted", "partial", "inconclusive"), ("open", "–")),
 }
 """The CSS class and symbol for each verdict. Any other verdict is shown as a failure."""
+_LAB_LABELS = {
+    "sim": "simulated",
+    "ovsdb": "lab: real database servers, simulated Kubernetes",
+    "kind": "lab: temporary kind cluster",
+}
+"""The label in the banner for each backend that is not a real cluster."""
+_COMMAND_IN_TEXT = re.compile(r"`(ovnswap [^`]*)`")
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A text table. ``bad`` holds the zero-based indexes of the rows to highlight as problems."""
+    """A text table. ``bad`` holds the zero-based indexes of the rows to highlight as problems.
+
+    ``note`` is an explanation that appears below the table.
+    """
 
     caption: str
     heads: tuple[str, ...]
     rows: tuple[tuple[str, ...], ...]
     bad: frozenset[int] = frozenset()
+    note: str = ""
 
     @property
     def wordy(self) -> bool:
@@ -73,12 +85,24 @@ class ReportRun:
 
 
 @dataclass(frozen=True, slots=True)
+class _Section:
+    """A part of a report with its own heading. ``points`` are shown as a list, and ``replay`` is a command."""
+
+    title: str
+    facts: tuple[tuple[str, str], ...] = ()
+    points: tuple[str, ...] = ()
+    tables: tuple[Table, ...] = ()
+    replay: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Page:
     """The content of an HTML report.
 
     ``verdict`` is a short result, and ``summary`` is the sentence that follows it. ``facts`` are (name, value) pairs
-    such as the procedure and digest, and ``replay`` lists commands. ``tables`` appear before ``runs``, and the (title,
-    text) pairs in ``texts`` appear after them.
+    such as the procedure and digest, and ``replay`` lists commands. They are followed by ``tables``, ``sections``,
+    ``runs`` and the (title, text) pairs in ``texts``. ``backend`` is the backend that produced the result. It defaults
+    to the backend of the first recording.
     """
 
     title: str
@@ -90,6 +114,14 @@ class Page:
     runs: tuple[ReportRun, ...] = ()
     notes: tuple[str, ...] = ()
     texts: tuple[tuple[str, str], ...] = ()
+    backend: str = ""
+    sections: tuple[_Section, ...] = ()
+
+    @property
+    def lab_label(self) -> str:
+        """Return the label that marks the result of a lab, or "" for a real cluster or if nothing was run."""
+        recorded = (shown.recording.backend for run in self.runs for shown in run.shown)
+        return _LAB_LABELS.get(self.backend or next(recorded, ""), "")
 
     @property
     def mark(self) -> tuple[str, str]:
@@ -100,8 +132,9 @@ def render(page: Page) -> str:
     """Render the report as self-contained HTML, with inline CSS and charts and no scripts or external resources."""
     style = resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8")
     sections = [RunSection(number, run, tuple(map(_build_panel, run.shown))) for number, run in enumerate(page.runs, 1)]
+    failures = [section for section in sections if any(shown.result[1] == "wrong" for shown in section.run.shown)]
     # The stylesheet contains no user input, so it does not need escaping.
-    return _load_template().render(page=page, style=Markup(style), sections=sections)
+    return _load_template().render(page=page, style=Markup(style), sections=sections, failures=failures)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,5 +209,5 @@ def _load_template() -> jinja2.Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters.update(clock=format_time, said=format_violation)
+    environment.filters.update(clock=format_time, said=format_violation, split_commands=_COMMAND_IN_TEXT.split)
     return environment.get_template("page.html.j2")

@@ -40,6 +40,7 @@ def test_apply_writes_html_report(tmp_path: Path) -> None:
     assert result.exit_code == ExitCode.OK
     html = page.read_text()
     assert "<h1>done</h1>" in html
+    assert "simulated" in html.partition("<h1>")[2].partition("</header>")[0]
     assert f"kubectl label node {OLD_NODE} kube-ovn/role-" in html
     assert re.search(r"\bclient\b", html)
     assert "LOST" not in html

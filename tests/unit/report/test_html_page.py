@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
+from harness.cluster._explanation import Explanation, StepReference
 from harness.cluster.recording import Margin, MarkKind, ServerState, ServerTimeline, TimelineEvent
 from harness.report.page import DisplayedRecording, ReportRun, Table, render
 from harness.report.page.spacetime import draw_diagrams
@@ -21,7 +22,7 @@ from tests.support.messages import mentions
 def test_report_states_all_facts_as_text() -> None:
     text = Reader(render(page(recording()))).text
     for expected in (
-        "failed remove node-a, documented procedure 1 of 2 runs failed",
+        "failed simulated remove node-a, documented procedure 1 of 2 runs failed",
         "plan's digest 0011223344556677",
         "ovnswap rehearse remove node-a --seed 7",
         "kubectl ko nb kick aaaa",
@@ -206,3 +207,19 @@ def test_table_with_long_cells_uses_card_layout() -> None:
     text = render(replace(page(recording()), tables=(Table("lint", heads, (row,)), Table("n", heads, (("1",) * 4,)))))
     assert text.count('<table class="cards">') == 1
     assert '<td data-head="what to write">b</td>' in text
+
+
+@pytest.mark.parametrize(("backend", "label"), [("sim", "simulated"), ("ovsdb", "lab"), ("kind", "lab"), ("kube", "")])
+def test_banner_labels_every_result_except_that_of_real_cluster(backend: str, label: str) -> None:
+    html = render(page(recording(backend), verdict="done"))
+    banner = Reader(html.partition("</header>")[0])
+    assert len(banner.named("p", "lab")) == bool(label)
+    assert f"done {label}" in banner.text
+    assert ("simulated" in banner.text) == (backend in ("sim", "ovsdb"))
+
+
+def test_report_shows_explanation_as_text_above_timeline() -> None:
+    explanation = Explanation("nb lost quorum", StepReference(2, "kick <i>node-a</i>", "ours.py", 23), fix="kick last")
+    above = Reader(render(page(replace(recording(), explanation=explanation))).partition("<svg")[0])
+    assert str(explanation) in above.text
+    assert not above.named("i")
