@@ -18,7 +18,7 @@ from harness.addons.gate.report.text import (
     replay_result,
     summarize_verdict,
 )
-from harness.addons.gate.result import FailureMode, GateResult
+from harness.addons.gate.result import FailureMode, GateResult, StageResult
 from harness.addons.runbooks.lint import ERROR, NOTE, WARNING
 from harness.rehearsal import single_run
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
@@ -59,18 +59,10 @@ def gate_page(results: Sequence[GateResult]) -> Page:
                     "; ".join(filter(None, details)),
                 )
             )
-    stage_results = [(result.subject.label, stage) for result in results for stage in result.stages]
-    rows = [
-        (name, f"{s.name}: {s.words}", str(s.total_runs), str(s.failed_runs), "yes" if s.is_complete else "no")
-        for name, s in stage_results
-    ]
-    failed_rows = frozenset(number for number, (_, stage) in enumerate(stage_results) if stage.failed_runs)
-    heads = ("subject", "stage", "runs", "failed", "complete")
     first = 0 if several else 1  # Omit the first column if there is only one subject.
-    stages = Table("Stages", heads[first:], tuple(row[first:] for row in rows), failed_rows)
     changes = [(result.subject.label, clean(line))[first:] for result in results for line in result.step_changes]
     changes_table = Table("Steps that differ from the baseline", ("subject", "change")[first:], tuple(changes))
-    tables = (_findings_table(results, first), changes_table, stages)
+    tables = (_findings_table(results, first), changes_table, _stages_table(results, first))
     return Page(
         title="gate: " + ", ".join(result.subject.label for result in results),
         verdict=format_verdict(overall_verdict(results)),
@@ -80,7 +72,41 @@ def gate_page(results: Sequence[GateResult]) -> Page:
         tables=tuple(table for table in tables if table.rows),
         runs=tuple(runs),
         notes=tuple(notes),
+        backend="sim" if any(stage.total_runs for result in results for stage in result.stages) else "",
     )
+
+
+def _stages_table(results: Sequence[GateResult], first: int) -> Table:
+    """Return a table of the runs of each stage by outcome, with a total for each subject.
+
+    ``first`` is the number of leading columns to omit.
+    """
+    rows, failed_rows = list[tuple[str, ...]](), set[int]()
+    for result in results:
+        for stage in result.stages:
+            if stage.failed_runs:
+                failed_rows.add(len(rows))
+            is_complete = "yes" if stage.is_complete else "no"
+            rows.append((result.subject.label, f"{stage.name}: {stage.words}", *_count_runs([stage]), is_complete))
+        if result.stages:
+            rows.append((result.subject.label, "total", *_count_runs(result.stages), ""))
+    heads = ("subject", "stage", "runs", "passed", "failed", "exempt", "no effect", "complete")
+    note = ""
+    if any(stage.exempt_runs or stage.ineffective_runs for result in results for stage in result.stages):
+        note = (
+            "The verdict counts only the runs that passed or failed. It leaves out the exempt runs, "
+            "and the runs in which the fault had no effect."
+        )
+    return Table("Stages", heads[first:], tuple(row[first:] for row in rows), frozenset(failed_rows), note)
+
+
+def _count_runs(stages: Sequence[StageResult]) -> tuple[str, ...]:
+    """Return the number of runs in ``stages``, and how many of them passed, failed, are exempt and had no effect."""
+    total = sum(stage.total_runs for stage in stages)
+    failed = sum(stage.failed_runs for stage in stages)
+    exempt = sum(stage.exempt_runs for stage in stages)
+    ineffective = sum(stage.ineffective_runs for stage in stages)
+    return tuple(map(str, (total, total - failed - exempt - ineffective, failed, exempt, ineffective)))
 
 
 def _failure_timelines(result: GateResult, failure: FailureMode) -> tuple[DisplayedRecording, ...]:
@@ -108,12 +134,13 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
         yield "plan digest", result.digest
         yield "clusters", str(len(result.variants))
         yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
-        yield "longest write stall", f"{max_over_clusters(result.metrics.stall_seconds):.0f} s"
-        yield "longest time without quorum", f"{max_over_clusters(result.metrics.quorum_loss_seconds):.0f} s"
-        yield (
-            "longest time with no failure tolerated",
-            f"{max_over_clusters(result.metrics.zero_tolerance_seconds):.0f} s",
-        )
+        durations = {
+            "write stall": result.metrics.stall_seconds,
+            "time without quorum": result.metrics.quorum_loss_seconds,
+            "time without fault tolerance": result.metrics.zero_tolerance_seconds,
+        }
+        for name, seconds in durations.items():
+            yield f"longest {name} (fault-free runs)", f"{max_over_clusters(seconds):.0f} s"
     else:
         for result in results:
             yield (
