@@ -130,17 +130,9 @@ IRREVERSIBLE_STEPS: dict[type[Step], str] = {
 def change_request_sections(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
     """Return the plain-text lines of each change request section, by title. Commands are enclosed in backticks."""
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
-    rollback = ["This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."]
-    if can_roll_back(plan.verb, plan.target.node):
-        rollback = ["`ovnswap abort --rollback` restores the previous membership, regardless of where the run stopped."]
-    steps = [*enumerate(plan.steps, 1)]
-    for number, step in [pair for pair in steps if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
-        rollback += [f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}"]
-    for number, _ in [pair for pair in steps if isinstance(pair[1], Backup)][:1]:
-        rollback += [f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE`."]
     return {
         "Impact": [*_impact_lines(plan, rows, view)],
-        "Rollback": rollback,
+        "Rollback": _rollback_lines(plan),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
             f"Run `ovnswap check {arguments}` just before the change. It repeats the checks and reports GO or NO-GO.",
@@ -154,13 +146,21 @@ def change_request_sections(plan: Plan, rows: tuple[StepForecast, ...], view: Cl
     }
 
 
-def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
-    """Yield the lines that describe the plan's impact on workloads.
+def _rollback_lines(plan: Plan) -> list[str]:
+    """Return the lines that explain how to undo the plan, and which step cannot be undone."""
+    rollback = ["This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."]
+    if can_roll_back(plan.verb, plan.target.node):
+        rollback = ["`ovnswap abort --rollback` restores the previous membership, regardless of where the run stopped."]
+    steps = [*enumerate(plan.steps, 1)]
+    for number, step in [pair for pair in steps if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
+        rollback += [f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}"]
+    for number, _ in [pair for pair in steps if isinstance(pair[1], Backup)][:1]:
+        rollback += [f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE`."]
+    return rollback
 
-    Kube-OVN's maintainers measured the packet loss during an ovs-ovn restart: one second from outside the cluster
-    (kubeovn/kube-ovn#1420), and a few milliseconds between pods (#2291). The delay for new pods was measured with
-    ``tests/support/lab/pod_startup.py``, because the simulated client keeps writing while kube-ovn-controller restarts.
-    """
+
+def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
+    """Yield the lines that describe the plan's duration, and its impact on the databases and on workloads."""
     times = estimate_durations(plan, view)
     if times.seconds:
         waits = " and ".join(
@@ -169,6 +169,16 @@ def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView)
         yield f"The change takes about {format_minutes(times.total)}. Writes pause for up to {waits} (simulated)."
     if rows:
         yield f"Server failures tolerated in the worst case: {format_lowest_tolerance(rows)}"
+    yield from _workload_impact_lines(plan, view)
+
+
+def _workload_impact_lines(plan: Plan, view: ClusterView, *, counts_nodes: bool = True) -> Iterator[str]:
+    """Yield the lines that describe the plan's impact on workloads.
+
+    Kube-OVN's maintainers measured the packet loss during an ovs-ovn restart: one second from outside the cluster
+    (kubeovn/kube-ovn#1420), and a few milliseconds between pods (#2291). The delay for new pods was measured with
+    ``tests/support/lab/pod_startup.py``, because the simulated client keeps writing while kube-ovn-controller restarts.
+    """
     yield "Running pods keep their connectivity. While writes pause, new pods and Service or policy changes wait."
     steps = enumerate(plan.steps, 1)
     if numbers := [number for number, step in steps if isinstance(step, SetEnv) and step.workload == CONTROLLER]:
@@ -176,5 +186,5 @@ def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView)
         yield f"{CONTROLLER} restarts at {when}. New pods wait for it, about 10 to 20 s in a small cluster."
     daemonsets = {step.workload for step in plan.steps if isinstance(step, RestartOutdated)}
     for workload in (candidate for candidate in view.workloads if candidate.name in daemonsets):
-        nodes = f"{workload.current} node{'s' * (workload.current != 1)}"
+        nodes = f"{workload.current} node{'s' * (workload.current != 1)}" if counts_nodes else "its nodes"
         yield f"{workload.name} has a rolling restart on {nodes}. Pods there may lose packets for up to a second."

@@ -1,28 +1,38 @@
-"""Build the HTML report of a rehearsal, with the outcomes for each fault and timelines of the failures."""
+"""Build the HTML report of a rehearsal, in the order in which a change board reads it.
+
+The verdict and the cluster's identity come first. The results, the plan, the rollback and the remaining risks follow.
+The details of the test and the timelines come last.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from datetime import UTC, datetime
 
+from harness import __version__
+from harness.cluster import DATABASES, ClusterView
 from harness.cluster.recording import Recording
+from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
+from harness.rehearsal import single_run
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.faults.catalogue import FAULTS
-from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report._exposure_text import exposure_facts
+from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.single_run import RunSummary
 from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
+from harness.report._rehearsal_change import build_plan_section, build_rollback_section
+from harness.report._rehearsal_results import build_faults_section, build_results_section
+from harness.report._rehearsal_risks import build_risks_section
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
-from harness.report.rehearsal_plan import STEP_HEADINGS, step_rows
-from harness.report.rehearsal_text import (
-    METRIC_NAMES,
-    VERDICT_NAMES,
-    describe_coverage,
-    replay_command,
-    subject,
-    verdict_line,
-)
+from harness.report.rehearsal_text import replay_command, subject, verdict_line
 from harness.report.wording import format_violation
 from harness.util.quoting import clean
+from harness.util.text_files import display_name
+
+_NOT_IN_INPUT = "unknown (not in the input)"
 
 
 def rehearsal_page(
@@ -36,73 +46,100 @@ def rehearsal_page(
 ) -> Page:
     """Return the HTML report of the rehearsal result ``rehearsal``.
 
-    ``recordings`` show its first failures. ``steps`` are the rehearsed plan, and ``baseline`` is its fault-free run.
+    Args:
+        recordings: The timelines of the first failures.
+        steps: The steps to list. By default, they are taken from the rehearsed plan.
+        baseline: The timeline of the fault-free run.
+        fault_free: The result of that run. If it is missing, the run is simulated again.
+        origin: The collection time and the assumptions of the input files.
     """
-    tally = rehearsal.tally
-    is_complete = rehearsal.complete and FAULTS.keys() <= set(rehearsal.troubles)
-    result = (
-        "failed"
-        if rehearsal.verdict == "failed"
-        else "passed"
-        if rehearsal.verdict == "passed" and is_complete
-        else "partial"
-    )
-    facts = [
-        ("procedure", rehearsal.case.wanted.procedure),
-        ("plan digest", rehearsal.digest),
-        ("environment", rehearsal.where),
-        ("seed", "none (default schedule)" if rehearsal.case.seed is None else str(rehearsal.case.seed)),
-        ("runs", f"{tally.runs} of {rehearsal.total}"),
-        ("exempt runs", f"{tally.exempt_runs} (left out of the longest times)"),
-        ("coverage", describe_coverage(tally, rehearsal.cells)),
-    ]
-    if origin.collected_at is not None:
-        facts.append(("collected", f"{origin.collected_at:%Y-%m-%d %H:%M:%S} UTC"))
-    facts += [("assumed", clean(assumption)) for assumption in origin.assumptions]
-    if fault_free is not None:
-        facts.append(("longest write stall without faults", f"{max(fault_free.stalls):.0f} s"))
-    facts += [(f"longest {METRIC_NAMES[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
-    other_failures = tuple(
-        (failure.verdict.value, str(failure.count), clean(failure.words))
-        for failure in tally.failures[len(recordings) :]
-    )
-    failure_table = Table(
-        "Other failures", ("outcome", "runs", "description"), other_failures, frozenset(range(len(other_failures)))
-    )
-    outcomes = [verdict for verdict in Verdict if tally.verdicts[verdict]]
-    rows, bad = list[tuple[str, ...]](), set[int]()
-    for name, counts in sorted(tally.by_fault.items()):
-        nb, sb = tally.stalls[name]
-        if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
-            bad.add(len(rows))
-        rows.append((name, *(str(counts[verdict] or "-") for verdict in outcomes), f"{nb:.0f} s", f"{sb:.0f} s"))
-    headings = ("fault", *(VERDICT_NAMES[outcome] for outcome in outcomes), "longest nb stall", "longest sb stall")
-    faults = Table("Outcomes by fault type", headings, tuple(rows), frozenset(bad))
-    runs = []
-    for group, recording in zip(tally.failures, recordings, strict=False):
-        fault_counts = ", ".join(f"{name} {count}" for name, count in group.fault_counts.most_common())
-        times = "once" if group.count == 1 else f"{group.count} times"
-        shown = DisplayedRecording(
-            recording, rehearsal.where, replay_command(group.shortest_run.case, rehearsal.options)
-        )
-        runs.append(
-            ReportRun(
-                f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
-                (shown,),
-                f"{times} ({fault_counts})" + (f"; OVS bug: {group.ovs_bug}" if group.ovs_bug else ""),
-            )
-        )
+    with closing(open_lab(rehearsal.case)) as lab:
+        view = lab.view()
+        plan = build_plan(rehearsal.case.wanted, view, lab.files)
+    if steps:
+        plan = replace(plan, steps=tuple(steps))
+    runs = list(_failure_runs(rehearsal, recordings))
     if baseline is not None:
         shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options))
         runs.append(ReportRun("Baseline run without faults", (shown,)))
-    plan = Table("Steps of the plan", STEP_HEADINGS, tuple(step_rows(rehearsal, steps)))
+    other_failures = _other_failures_table(rehearsal, len(recordings))
     return Page(
-        title=f"{subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
-        verdict=result,
+        title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
+        verdict=_page_verdict(rehearsal),
         summary=verdict_line(rehearsal).removeprefix("verdict: "),
-        facts=(*facts, *exposure_facts(rehearsal.exposure, tally.exposure_cost)),
-        replay=(rehearsal.options.command_line or replay_command(rehearsal.case, rehearsal.options),),
-        tables=tuple(table for table in (failure_table, plan, faults) if table.rows),
+        facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
+        tables=(other_failures,) if other_failures.rows else (),
         runs=tuple(runs),
-        notes=(f"The rehearsal stopped early: {rehearsal.stopped}",) if rehearsal.stopped else (),
+        backend=rehearsal.backend,
+        sections=(
+            build_results_section(rehearsal, fault_free or single_run.run(rehearsal.case)),
+            build_plan_section(rehearsal, plan, view, baseline),
+            build_rollback_section(plan, view),
+            build_risks_section(rehearsal, plan),
+            build_faults_section(rehearsal),
+        ),
     )
+
+
+def _page_verdict(rehearsal: Rehearsal) -> str:
+    if rehearsal.verdict == "failed":
+        return "failed"
+    is_complete = rehearsal.complete and FAULTS.keys() <= set(rehearsal.troubles)
+    return "passed" if rehearsal.verdict == "passed" and is_complete else "partial"
+
+
+def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -> Iterator[tuple[str, str]]:
+    """Yield the facts that identify the rehearsed cluster and plan. ``view`` shows the lab."""
+    spec, files = rehearsal.case.spec, rehearsal.options.cluster_files
+    if files:
+        yield "cluster", clean(f"a copy of the cluster in {', '.join(map(display_name, files))}")
+        yield "collected", _NOT_IN_INPUT if origin.collected_at is None else _format_date(origin.collected_at)
+    else:
+        yield "cluster", "an example cluster (pass a cluster file to rehearse on a copy of your cluster)"
+    yield "rehearsed", _format_date(datetime.now(UTC))
+    yield "plan digest", rehearsal.digest
+    # A lab invents the IDs that its input lacks. They must not be presented as those of the real cluster.
+    cluster_ids = ClusterFingerprint.from_view(view).clusters if spec.files else dict(spec.clusters)
+    for database in DATABASES if files else ():
+        yield f"{database} cluster ID", cluster_ids.get(database.value, _NOT_IN_INPUT)
+    members = list(zip(spec.node_names(), spec.addresses(), strict=True))[: spec.members]
+    yield "members before the change", clean(", ".join(f"{name} ({address})" for name, address in members))
+    problems = [f"{node} is down" for node in spec.down] + [f"{fault} on {node}" for fault, node in spec.begin]
+    if problems:
+        yield "problems before the change", clean(", ".join(problems))
+
+
+def _release_facts(rehearsal: Rehearsal, origin: LabOrigin) -> Iterator[tuple[str, str]]:
+    """Yield the tested releases, and the values that had to be assumed, which may include some of them."""
+    versions = rehearsal.case.spec.versions
+    yield "Kubernetes", ".".join(map(str, versions.kubernetes))
+    yield "Kube-OVN", clean(versions.kube_ovn)
+    yield "OVS", clean(versions.ovs) if rehearsal.backend == "sim" else "as installed on the test machine"
+    yield "ovnswap", __version__
+    if origin.assumptions:
+        yield "assumed (not in the input)", clean("; ".join(origin.assumptions))
+
+
+def _format_date(moment: datetime) -> str:
+    return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iterator[ReportRun]:
+    for group, recording in zip(rehearsal.tally.failures, recordings, strict=False):
+        fault_counts = ", ".join(f"{name} {count}" for name, count in group.fault_counts.most_common())
+        times = "once" if group.count == 1 else f"{group.count} times"
+        replay = replay_command(group.shortest_run.case, rehearsal.options)
+        yield ReportRun(
+            f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
+            (DisplayedRecording(recording, rehearsal.where, replay),),
+            f"{times} ({fault_counts})" + (f"; OVS bug: {group.ovs_bug}" if group.ovs_bug else ""),
+        )
+
+
+def _other_failures_table(rehearsal: Rehearsal, recorded_count: int) -> Table:
+    """Return a table of the failures after the first ``recorded_count``, which are the ones with a timeline."""
+    rows = tuple(
+        (failure.verdict.value, str(failure.count), clean(failure.words))
+        for failure in rehearsal.tally.failures[recorded_count:]
+    )
+    return Table("Failures without a timeline", ("outcome", "runs", "description"), rows, frozenset(range(len(rows))))

@@ -1,0 +1,72 @@
+"""Build the sections of a rehearsal's HTML report that describe the change: its plan and its rollback."""
+
+from __future__ import annotations
+
+from harness.cluster import ClusterView
+from harness.cluster.recording import Recording
+from harness.procedures.plan import Plan, compute_safe_points
+from harness.procedures.steps import Backup
+from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.durations import format_clock, format_minutes
+from harness.report.page import Table
+from harness.report.page.document import _Section
+from harness.report.plan_markdown import _rollback_lines, _workload_impact_lines
+from harness.report.plan_text import _format_ranges, format_tolerance
+from harness.report.rehearsal_plan import step_rows
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
+
+_HEADINGS = ("step", "title", "takes", "failures tolerated", "fault types tried")
+_LEGEND = (
+    '"Takes" is minutes and seconds in the simulated run without faults. "Failures tolerated" is the forecast number '
+    "of server failures that nb/sb can survive (worst case > at the end of the step). The forecast is cautious, "
+    "so it can be lower than in the simulated run, which determines the exposure below."
+)
+
+
+def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> _Section:
+    """Return the section that lists the steps. ``view`` shows the lab, and ``baseline`` is the fault-free run."""
+    seconds = _measure_steps(baseline)
+    summary = f"The plan has {count_noun(len(plan.steps), 'step')}."
+    if seconds and len(seconds) == len(plan.steps):
+        summary += (
+            f" Without faults, it takes about {format_minutes(sum(seconds.values()))} in the simulator."
+            " It can take longer on a real cluster, especially with many nodes."
+        )
+    rows, without_quorum = list[tuple[str, ...]](), set[int]()
+    for index, (forecast, cells) in enumerate(zip(plan.forecast(view), step_rows(rehearsal, plan.steps), strict=True)):
+        number, tried, title = cells
+        takes = format_clock(seconds[index + 1]) if index + 1 in seconds else "-"
+        rows.append((number, title, takes, format_tolerance(forecast), tried))
+        if min(*forecast.during.values(), *forecast.after.values()) < 0:
+            without_quorum.add(index)
+    table = Table("Steps of the plan", _HEADINGS, tuple(rows), frozenset(without_quorum), _LEGEND)
+    # The lab may have fewer nodes than the real cluster, so the impact does not give their number.
+    impact = _workload_impact_lines(plan, view, counts_nodes=False)
+    return _Section("Plan", points=tuple(map(clean, (summary, *impact))), tables=(table,))
+
+
+def _measure_steps(baseline: Recording | None) -> dict[int, float]:
+    """Return the duration of each step that succeeded in the first attempt of ``baseline``, by step number."""
+    if baseline is None or not baseline.attempts:
+        return {}
+    return {
+        step.number: step.ended - step.started
+        for step in baseline.attempts[0].steps
+        if step.ended is not None and step.outcome in ("done", "skipped")
+    }
+
+
+def build_rollback_section(plan: Plan, view: ClusterView) -> _Section:
+    """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
+    steps = enumerate(zip(compute_safe_points(plan.steps), plan.forecast(view), strict=True), start=1)
+    unsafe = [number for number, (is_safe, forecast) in steps if not is_safe or min(forecast.after.values()) < 0]
+    exceptions = f" except {_format_ranges(unsafe)}" if unsafe else ""
+    points = [f"The change can be stopped after any step{exceptions}.", *_rollback_lines(plan)]
+    if not any(isinstance(step, Backup) for step in plan.steps):
+        points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
+    points += [
+        "`ovnswap abort` and `ovnswap resume` require a run that was started with `ovnswap apply`.",
+        "The rehearsal did not test the rollback.",
+    ]
+    return _Section("Rollback", points=tuple(map(clean, points)))

@@ -1,0 +1,164 @@
+"""The HTML report of a rehearsal has the information that a change board needs, in the order in which it is read."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from harness import __version__
+from harness.cluster import Versions
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.request import PlanRequest
+from harness.rehearsal._exposure import ExposedStep, Exposure
+from harness.rehearsal.campaign import Rehearsal, ReplayArguments
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import RehearsalTally
+from harness.report._lab_origin import LabOrigin
+from harness.report.page import Page, render
+from harness.report.rehearsal_page import rehearsal_page
+from tests.support.html_page import Reader, recording
+from tests.support.messages import mentions
+
+NB_ID, SB_ID = "0a1b2c3d-1111-4222-8333-444455556666", "9f8e7d6c-1111-4222-8333-444455556666"
+SPEC = ClusterSpec(
+    nodes=(("ams-1", "10.7.0.1"), ("ams-2", "10.7.0.2"), ("ams-3", "10.7.0.3")),
+    clusters=(("nb", NB_ID), ("sb", SB_ID)),
+    versions=Versions((1, 31), "v1.14.5", "3.5"),
+)
+CASE = Case(PlanRequest("guarded", "remove", "ams-3"), SPEC)
+FAULT_FREE = RunSummary(CASE, Verdict.DONE, (), ("done",), (1.0, 2.0), 37.0, 0.0, 0, (), "", 0.0)
+ORIGIN = LabOrigin(datetime(2025, 3, 9, 14, 30, tzinfo=UTC), ("OVS is 3.5 (--ovs)",))
+
+
+def faulty_run(*faults: str, **changes: object) -> RunSummary:
+    return replace(FAULT_FREE, case=replace(CASE, hits=tuple(map(PlannedFault.parse, faults))), **changes)  # type: ignore[arg-type]
+
+
+RUNS = (
+    faulty_run("9:during:bridge@ams-1", stalls=(48.0, 3.0), without=11.0),
+    faulty_run("6:before:foreign-pause", verdict=Verdict.REFUSED, at_zero=412.0),
+    faulty_run("4:before:crash@ams-3", verdict=Verdict.VOID),
+    faulty_run(
+        "12:before:wipe@ams-2", verdict=Verdict.LAID, reasons=("also when idle", "L1: no leader"), without=900.0
+    ),
+)
+
+
+def build_page(
+    runs: tuple[RunSummary, ...] = RUNS,
+    origin: LabOrigin = ORIGIN,
+    fault_free: RunSummary = FAULT_FREE,
+    **changes: object,
+) -> Page:
+    tally = RehearsalTally()
+    for run in runs:
+        tally.add(run)
+    rehearsal = Rehearsal(
+        case=CASE,
+        digest="00112233aabbccdd",
+        where="sim (lab)",
+        options=ReplayArguments("remove ams-3", ("ams.txt",)),
+        tally=tally,
+        total=len(runs),
+        places=4,
+        seconds=1.0,
+        stopped="",
+        cells=len(runs),
+        troubles=tuple(FAULTS),
+        exposure=Exposure((ExposedStep(9, "roll pod 1", 37.0),), False, 3, 5),
+    )
+    recordings = [recording() for _ in tally.failures]
+    return rehearsal_page(replace(rehearsal, **changes), recordings, fault_free=fault_free, origin=origin)  # type: ignore[arg-type]
+
+
+def section_text(page: Page, title: str) -> str:
+    return Reader(render(page).partition(f"<h2>{title}</h2>")[2].partition("</section>")[0]).text
+
+
+@pytest.fixture(scope="module")
+def page() -> Page:
+    return build_page()
+
+
+def test_page_starts_with_verdict_and_identity(page: Page) -> None:
+    top = Reader(render(page).partition("<body>")[2].partition("<h2>")[0]).text
+    assert "passed simulated" in top
+    assert mentions(top, NB_ID, SB_ID, "ams.txt", "10.7.0.2", "2025-03-09 14:30", "1.31", "v1.14.5", __version__)
+    assert ORIGIN.assumptions[0] in top
+    assert [section.title for section in page.sections[:4]] == ["Results", "Plan", "Rollback", "Remaining risks"]
+
+
+def test_page_does_not_present_invented_identity_as_real() -> None:
+    case = replace(CASE, spec=replace(SPEC, clusters=()))
+    facts = dict(build_page(case=case, origin=LabOrigin()).facts)
+    assert all(facts[name].startswith("unknown") for name in ("nb cluster ID", "sb cluster ID", "collected"))
+    example = dict(build_page(options=ReplayArguments("remove ams-3")).facts)
+    assert "example" in example["cluster"]
+    assert example.keys().isdisjoint({"nb cluster ID", "collected"})
+
+
+def test_results_put_fault_free_times_next_to_worst_cases(page: Page) -> None:
+    times, outcomes = page.sections[0].tables
+    assert times.heads[1:3] == ("without faults", "worst case with one fault")
+    assert [row[1:3] for row in times.rows] == [("2 s", "48 s"), ("37 s", "412 s"), ("0 s", "11 s")]
+    assert mentions(times.rows[0][3], "bridge", "ams-1", "9", FAULTS["bridge"].words)
+    *parts, total = (int(row[1]) for row in outcomes.rows)
+    assert sum(parts) == total == len(RUNS)
+
+
+def test_results_report_failure_of_fault_free_run() -> None:
+    broken = replace(FAULT_FREE, verdict=Verdict.STUCK, reasons=("L1: sb has no leader",))
+    (point,) = build_page(fault_free=broken).sections[0].points
+    assert mentions(point, "stuck", "sb has no leader")
+
+
+def test_results_have_no_worst_case_without_runs() -> None:
+    empty = build_page(runs=(), stopped="interrupted", total=10)
+    assert empty.verdict != "passed"
+    assert {row[2] for row in empty.sections[0].tables[0].rows} == {"not measured"}
+
+
+def test_fault_table_explains_each_fault_of_pair() -> None:
+    paired = build_page(runs=(faulty_run("9:during:bridge@ams-1", "9:during:foreign-pause"),), pairs="covering")
+    (table,) = paired.sections[-1].tables
+    assert [row[:2] for row in table.rows] == [(name, FAULTS[name].words) for name in ("bridge", "foreign-pause")]
+    assert "two faults" in paired.sections[0].tables[0].heads[2]
+
+
+def test_rollback_names_command_and_point_of_no_return(page: Page) -> None:
+    (steps,) = page.sections[1].tables
+    first_removal = next(row[0] for row in steps.rows if mentions(row[1], "remove", "10.7.0.3"))
+    text = section_text(page, "Rollback")
+    assert "ovnswap abort --rollback" in text
+    assert f"Point of no return: step {first_removal}," in text
+
+
+def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
+    text = section_text(page, "Remaining risks")
+    assert mentions(text, "37 s", "step 9", "wipe", FAULTS["wipe"].words, "no leader", "also when idle")
+    labels = {row[0] for row in page.sections[3].tables[0].rows}
+    assert labels >= {"exposure", "quorum loss", "unfinished change", "exempt runs"}
+    narrow = build_page(troubles=("bridge",))
+    assert narrow.verdict == "partial"
+    assert {row[0] for row in narrow.sections[3].tables[0].rows} - labels == {"incomplete coverage"}
+
+
+def test_failure_is_linked_before_results() -> None:
+    failed = build_page(runs=(faulty_run("9:during:crash@ams-1", verdict=Verdict.UNSAFE, reasons=("P2: rows lost",)),))
+    top = Reader(render(failed).partition("<h2>")[0])
+    assert failed.verdict == "failed"
+    assert "#run-1" in [link["href"] for link in top.named("a")]
+    assert "rows lost" in top.text
+
+
+def test_page_shows_markup_in_input_as_text() -> None:
+    markup = "<img src=x>`ovnswap <b>`"
+    exempt = faulty_run("4:before:wipe@ams-2", verdict=Verdict.LAID, reasons=(f"why {markup}", f"damage {markup}"))
+    options = ReplayArguments("remove ams-3", (f"file {markup}",), command_line=f"command {markup}")
+    html = Reader(render(build_page((exempt,), LabOrigin(None, (f"assumed {markup}",)), options=options)))
+    assert not html.named("img") + html.named("b")
+    assert all(f"{place} {markup}" in html.text for place in ("why", "damage", "file", "command", "assumed"))
