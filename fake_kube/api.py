@@ -12,6 +12,7 @@ from enum import Enum
 from typing import TypeVar
 
 from fake_kube import api_errors, resources, selectors, templates
+from fake_kube._pod_stops import PodStop, StopReason
 from fake_kube.objects import (
     HASH_LABEL,
     NEW_POD_STATUS,
@@ -96,6 +97,8 @@ class Api:
         self.store = Store(clock.now)
         self.store.watchers.append(self._on_stored)
         self.events: list[Event] = []
+        self.pod_stops: list[PodStop] = []
+        self._deletion_reasons: dict[str, StopReason] = {}
         self.watchers: list[Watcher] = []
         self._serial = 0
         self._owned: dict[str, dict[str, Pod]] = {}
@@ -117,6 +120,11 @@ class Api:
 
     def record_event(self, kind: str, text: str) -> None:
         self.events.append(Event(self.now(), kind, text))
+
+    def record_stop(self, pod: Pod, reason: StopReason) -> None:
+        """Record why the pod is deleted or its container restarts. Only scheduled pods of Deployments are recorded."""
+        if pod.node is not None and pod.controller in self.deployments:
+            self.pod_stops.append(PodStop(self.now(), pod.app, pod.node, reason))
 
     def next_serial(self) -> int:
         self._serial += 1
@@ -216,6 +224,7 @@ class Api:
             self.notify_pod_watchers(pod, ChangeType.BOUND)
         if pod.terminating and "deletionTimestamp" not in before["metadata"]:
             self.record_event("Deleting", name)
+            self.record_stop(pod, self._deletion_reasons.pop(name, StopReason.REQUEST))
             self.notify_pod_watchers(pod, ChangeType.DELETING)
             if pod.node is None:
                 self.remove_pod(pod)
@@ -249,9 +258,10 @@ class Api:
         self.record_event("Ready" if ready else "NotReady", pod.name)
         self.notify_pod_watchers(pod, ChangeType.UPDATED)
 
-    def delete_pod(self, pod: Pod) -> None:
+    def delete_pod(self, pod: Pod, reason: StopReason = StopReason.REQUEST) -> None:
         """Mark the pod for deletion. It is removed when its kubelet has stopped it, or immediately if unbound."""
         if not pod.terminating:
+            self._deletion_reasons[pod.name] = reason
             self.store.delete("Pod", pod.item["metadata"]["namespace"], pod.item["metadata"]["name"])
 
     def remove_pod(self, pod: Pod) -> None:

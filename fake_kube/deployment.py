@@ -9,6 +9,7 @@ import math
 from functools import partial
 
 from fake_kube import templates
+from fake_kube._pod_stops import StopReason
 from fake_kube.api import Api, ChangeType, Watcher
 from fake_kube.objects import (
     DELETION_COST,
@@ -53,7 +54,7 @@ class ReplicaSetController(Watcher):
         for _ in range(len(pods) - replicaset.replicas):
             victim = self._choose_pod_to_delete(replicaset, pods)
             pods.remove(victim)
-            self._api.delete_pod(victim)
+            self._api.delete_pod(victim, StopReason.ROLLOUT if replicaset.is_rolled else StopReason.SCALE_DOWN)
 
     def _choose_pod_to_delete(self, replicaset: ReplicaSet, pods: list[Pod]) -> Pod:
         """Return the pod that a scale-down deletes first.
@@ -173,7 +174,7 @@ class DeploymentController(Watcher):
             new = self.new_replicaset(deployment)
             old = [rs for rs in self._owned_replicasets(deployment) if rs is not new]
             for rs in old:
-                deployment.complete &= not self._resize(deployment, rs, 0)
+                deployment.complete &= not self._resize(deployment, rs, 0, is_rollout=True)
             if all(pod.phase is Phase.FAILED for rs in old for pod in self._api.owned_pods(rs.name)):
                 self._sync_rolling_update(deployment)
         else:
@@ -218,13 +219,13 @@ class DeploymentController(Watcher):
             scale_down = min(max_scale_down, unavailable)
             if scale_down > 0:
                 max_scale_down -= scale_down
-                self._resize(deployment, rs, rs.replicas - scale_down)
+                self._resize(deployment, rs, rs.replicas - scale_down, is_rollout=True)
         spare = sum(self._count_available_pods(deployment, rs) for rs in (new, *old)) - min_available
         for rs in old:
             scale_down = min(rs.replicas, max(0, spare))
             if scale_down > 0:
                 spare -= scale_down
-                self._resize(deployment, rs, rs.replicas - scale_down)
+                self._resize(deployment, rs, rs.replicas - scale_down, is_rollout=True)
 
     # -- scaling, also while paused -----------------------------------------------------------------------------
 
@@ -287,11 +288,11 @@ class DeploymentController(Watcher):
         self._resize(deployment, new, size)
         return new
 
-    def _resize(self, deployment: Deployment, rs: ReplicaSet, size: int) -> bool:
+    def _resize(self, deployment: Deployment, rs: ReplicaSet, size: int, *, is_rollout: bool = False) -> bool:
         if rs.replicas == size:
             return False
         direction = "up" if size > rs.replicas else "down"
-        rs.replicas = size
+        rs.replicas, rs.is_rolled = size, is_rollout
         rs.desired, rs.maximum = deployment.replicas, deployment.replicas + deployment.max_surge
         self._api.record_event("ScalingReplicaSet", f"Scaled {direction} replica set {rs.name} to {size}")
         self._replicasets.enqueue(rs.name)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
+from fake_kube._pod_stops import StopReason
 from fake_kube.api import Api
 from fake_kube.objects import ContainerState, Node, Phase, Pod, ProbeSpec
 from fake_kube.runtime import ProbeKind, Runtime, Timer
@@ -209,6 +210,7 @@ class PodWorker:
         self._report_exit(code)
         if self._killing or self.pod.terminating:
             return
+        self._api.record_stop(self.pod, StopReason.EXITED)
         wait = self._backoff.record_exit(self._api.now())
         if not wait:
             self._timers.later(self._api.choose_delay("restart after exit"), self._start)
@@ -253,6 +255,7 @@ class PodWorker:
         elif not ok:
             self._killing = True
             self._api.record_event("Unhealthy", f"{self.pod.name}: liveness probe failed, container will be restarted")
+            self._api.record_stop(self.pod, StopReason.LIVENESS)
             self._timers.later(self._api.choose_delay("process dies"), self._kill_unhealthy)
 
     def _kill_unhealthy(self) -> None:
@@ -287,6 +290,7 @@ class PodWorker:
         """Reject the pod at admission, because it no longer matches the node's labels."""
         self._cancel_timers()
         self._api.record_event("NodeAffinity", f"{self.pod.name}: Predicate NodeAffinity failed")
+        self._api.record_stop(self.pod, StopReason.NODE_AFFINITY)
         self._timers.later(self._api.choose_delay("refused pod fails"), partial(self._fail, "NodeAffinity"))
 
     def _fail(self, reason: str) -> None:

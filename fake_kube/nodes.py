@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from fake_kube import api_errors
+from fake_kube._pod_stops import StopReason
 from fake_kube.api import Api, ChangeType, Watcher
 from fake_kube.kubelet import Kubelet
 from fake_kube.objects import CONTROL_PLANE_LABEL, Node, Object, Phase, Pod, Tolerance, format_timestamp, uid
@@ -207,12 +208,13 @@ class NodeController(Watcher):
     def _evict_pods(self, node: Node) -> None:
         for pod in self._api.pods_on(node.name):
             if pod.template.tolerance is not Tolerance.EVERYTHING and pod.phase is not Phase.FAILED:
-                self._api.delete_pod(pod)
+                self._api.delete_pod(pod, StopReason.NODE_LOST)
 
     def _collect_orphaned_pods(self, node: Node) -> None:
         if node.name in self._api.nodes:
             return
         for pod in self._api.pods_on(node.name):
+            self._api.record_stop(pod, StopReason.NODE_LOST)
             self._api.remove_pod(pod)
 
     def close(self) -> None:

@@ -259,6 +259,7 @@ class ReplicaSet:
 
     ``desired`` and ``maximum`` record the Deployment's replica count at the last resize, without and with ``maxSurge``.
     Kubernetes keeps them in annotations and uses them for proportional scaling. ``revision`` is the rollout revision.
+    ``is_rolled`` is true if a rollout made the last resize, and false if a change of the replica count did.
     """
 
     name: str
@@ -270,6 +271,7 @@ class ReplicaSet:
     serial: int
     desired: int = 0
     maximum: int = 0
+    is_rolled: bool = False
 
     @property
     def template_hash(self) -> str:

@@ -97,7 +97,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="keep clusters and their files after the tests, and print their locations",
     )
-    add("--ovn-report", metavar="DIR", help="write a JSON report for each scenario to DIR")
+    add(
+        "--ovn-report",
+        metavar="DIR",
+        help="write a JSON report for each scenario to DIR, and an HTML timeline for each failed one",
+    )
     add(
         "--ovn-all",
         action="store_true",
@@ -263,7 +267,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    item.stash[RUN_LOG] = scenario_runs.RunLog()
+    item.stash[RUN_LOG] = scenario_runs.RunLog(records_timelines=item.config.stash[OPTIONS_KEY].report is not None)
     with scenario_runs.collect(item.stash[RUN_LOG]):
         return (yield)
 
@@ -368,8 +372,33 @@ def pytest_runtest_makereport(
     if report.failed and (backend_of(item) or uses_seed(item)):
         lines = [f"backend: {backend_of(item)}"] if backend_of(item) else []
         lines += [f"seed: {seed_of(item)}"] if uses_seed(item) else []
-        report.sections.append(("ovn", "\n".join([*lines, f"replay: {replay_line(item)}"])))
+        lines.append(f"replay: {replay_line(item)}")
+        if call.when == "call" and (timeline := _write_timeline(item, report)) is not None:
+            lines.append(f"timeline: {timeline}")
+        report.sections.append(("ovn", "\n".join(lines)))
+    if call.when == "call" and RUN_LOG in item.stash:
+        item.stash[RUN_LOG].build_timeline = None  # pytest keeps every item, and this refers to a whole cluster.
     return report
+
+
+def _write_timeline(item: pytest.Item, report: pytest.TestReport) -> Path | None:
+    """Write the HTML timeline of a failed test's last run, and return its path. Return None if it was not recorded."""
+    directory, log = item.config.stash[OPTIONS_KEY].report, item.stash.get(RUN_LOG, None)
+    if directory is None or log is None or log.build_timeline is None:
+        return None
+    from harness.report._scenario_page import render_scenario_page  # Imported lazily because it is slow to load.
+
+    html = render_scenario_page(item.nodeid, _report_reason(report), replay_line(item), log.build_timeline())
+    directory.mkdir(parents=True, exist_ok=True)
+    path = directory / f"{_report_stem(item.nodeid)}.html"
+    path.write_text(html, encoding="utf-8")
+    return path
+
+
+def _report_stem(test_id: str) -> str:
+    """Return the name of a test's report files, without the extension."""
+    slug = re.sub(r"[^A-Za-z0-9.]+", "-", test_id).strip("-")[-100:]
+    return f"{slug}-{zlib.crc32(test_id.encode()):08x}"
 
 
 def replay_line(item: pytest.Item) -> str:
@@ -462,9 +491,7 @@ class BackendTally:
         return [name for name in self._options.required if not self.counts[name].ran]
 
     def _write(self, scenario: Mapping[str, Any]) -> None:
-        node = str(scenario["id"])
-        slug = re.sub(r"[^A-Za-z0-9.]+", "-", node).strip("-")[-100:]
-        self._write_file(f"{slug}-{zlib.crc32(node.encode()):08x}.json", scenario)
+        self._write_file(f"{_report_stem(str(scenario['id']))}.json", scenario)
 
     def _write_file(self, name: str, value: object) -> None:
         if self._options.report is not None:

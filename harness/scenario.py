@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._explanation import Explanation
 from harness.cluster.client_history import History
+from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
 from harness.executor import Capability, LabExecutor
@@ -21,8 +24,13 @@ from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violatio
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
 from harness.runner import Pace, Progress, RunResult
+from harness.runner._explain.failure import FailureExplainer
+from harness.runner._explain.trace import RunTrace
+from harness.runner._explain.tracebacks import hide_own_frames
+from harness.runner.recorder import RunRecorder
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 from harness.runner.session import AttemptResult, MonitoredExecutor
+from harness.util.tagged_text import tag
 
 if TYPE_CHECKING:
     from harness.executors.kind.applications import ApplicationImpact
@@ -97,6 +105,7 @@ class Outcome:
     worst_margin: int
     monitor: Monitor
     quorum_losses: tuple[QuorumLoss, ...] = ()
+    _session: ScenarioExecutor | None = field(default=None, repr=False, compare=False)
 
     def stall(self, database: Database = Database.NB) -> float:
         """Return the longest time, in seconds on the executor's clock, for which ``database`` acknowledged no write."""
@@ -110,7 +119,15 @@ class ScenarioExecutor(MonitoredExecutor):
     """
 
     def __init__(self, executor: LabExecutor, plan: Plan, own: Sequence[type[Invariant]] = ()) -> None:
-        super().__init__(executor, lambda _margins: self._record_quorum_losses(), plan, own=own)
+        recorder = RunRecorder() if current_log().records_timelines else None
+        super().__init__(executor, lambda _margins: self._record_quorum_losses(), plan, recorder, own)
+        self.observer.trace = self._trace = RunTrace(executor.now())
+        self._explainer: FailureExplainer | None = None
+        self._explanation: Explanation | None = None
+        self._history: History | None = None
+        if recorder is not None:
+            self.monitor.context.hear = lambda at, message: recorder.record_event(at, MarkKind.BAD, message)
+            current_log().build_timeline = self._build_timeline
         self.worst = 99
         self.quorum_losses: list[QuorumLoss] = []
         self._margins: dict[Database, int] = {}
@@ -127,6 +144,39 @@ class ScenarioExecutor(MonitoredExecutor):
         self.observer.catch_up()
         self._record_quorum_losses()
         self._step = progress.number, progress.step.title
+        if self._recorder is not None:
+            self._recorder.record_progress(progress)
+            if progress.kind == "started":
+                text = tag(f"step {progress.number}: {progress.step.title}", StepEvent(progress.number))
+                self._recorder.record_event(progress.at, MarkKind.RUN, text)
+
+    def ended(self, how: str, reason: str = "") -> None:
+        super().ended(how, reason)
+        if self._recorder is not None:
+            self._recorder.end_attempt(how)
+
+    def _finish(self) -> None:
+        """Collect the remaining evidence, because the cluster may be closed before an assertion fails."""
+        self.observer.catch_up()
+        self._record_quorum_losses()
+        self._explainer = FailureExplainer(self.observer, names_step_classes=True)
+
+    def _explain(self, violations: Sequence[Violation], problems: Sequence[str]) -> Explanation:
+        assert self._explainer is not None
+        self._explanation = self._explainer.explain(violations, problems)
+        return self._explanation
+
+    def _explain_quorum_loss(self) -> Explanation:
+        assert self._explainer is not None
+        self._explanation = self._explainer.explain_first_quorum_loss()
+        return self._explanation
+
+    def _build_timeline(self) -> Recording:
+        assert self._recorder is not None
+        for at, description in self._explainer.list_faults() if self._explainer is not None else ():
+            self._recorder.record_event(at, MarkKind.FAULT, description)
+        verdict = "failed" if self._explanation is not None else "done"
+        return replace(self._recorder.recording(self.name, verdict, (), self._history), explanation=self._explanation)
 
     def _record_quorum_losses(self) -> None:
         for sample in self._margin.samples[self._recorded_samples :]:
@@ -150,8 +200,9 @@ def swap(
 
     The plan starts once the client has seen a row arrive in sb. ``own`` lists your own invariants, which
     :func:`assert_end` checks in addition to the built-in ones. With ``settle=False``, do not wait for the cluster to
-    become healthy. If the run stops, the runner's error is raised.
+    become healthy. If the run stops, the runner's error is raised, with an explanation of the failure as a note.
     """
+    __tracebackhide__ = True
     session = ScenarioExecutor(executor, plan, own)
     return _observe(session, plan, lambda: session.attempt(plan, pace=pace, watch=session.note_progress), settle)
 
@@ -170,6 +221,7 @@ def swap_with_faults(
     called again with the current state of the cluster. The runner's error is raised if the run still stops after
     ``MAX_RESUMES`` tries. ``faults`` must end each lasting fault, because the cluster has to become healthy again.
     """
+    __tracebackhide__ = True
     view = executor.view()
     plan = create_plan(view)
     if not 1 <= from_step <= len(plan.steps):
@@ -212,7 +264,24 @@ def swap_with_faults(
 
 
 def _observe(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptResult], settle: bool) -> Outcome:
-    """Call ``run`` while a client writes, collect the outcome, and record it for pytest's summary."""
+    """Call ``run`` while a client writes, collect the outcome, and record it for pytest's summary.
+
+    Every error gets the explanation of the failure as a note.
+    """
+    __tracebackhide__ = True
+    try:
+        return _run_with_client(session, plan, run, settle)
+    except Exception as error:
+        session._trace.record_crash(session.now(), error, session.observer.last)
+        session._finish()
+        error.add_note(f"\n{session._explain(session.monitor.violations, [str(error) or repr(error)])}")
+        if session.acts and session._history is not None:
+            _record_metrics(session, plan, RunConditions.STOPPED, session._history)
+        hide_own_frames(error)
+        raise
+
+
+def _run_with_client(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptResult], settle: bool) -> Outcome:
     executor = session.inner
     earlier_faults = _count_faults(executor)
     client = executor.client()
@@ -230,15 +299,20 @@ def _observe(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptRes
             # A rollout that outlasts the plan can still cause quorum loss, so keep monitoring.
             wait_until_healthy(session)
     finally:
-        history = client.stop()
+        history = session._history = client.stop()
     if settle:
         session.sleep(REPLICATION_DELAY)
     end = replace(read_end_state(executor, plan, history), before=session.before)
     session.observer.look(end.view)
     conditions = _classify_conditions(session, had_faults=_count_faults(executor) > earlier_faults)
+    session._finish()
+    _record_metrics(session, plan, conditions, history)
+    return Outcome(attempt.result, history, end, session.worst, session.monitor, tuple(session.quorum_losses), session)
+
+
+def _record_metrics(session: ScenarioExecutor, plan: Plan, conditions: RunConditions, history: History) -> None:
     stall = max(history.longest_stall(database) for database in DATABASES)
-    current_log().runs.append(RunMetrics(executor.name, _procedure_label(plan), conditions.value, session.worst, stall))
-    return Outcome(attempt.result, history, end, session.worst, session.monitor, tuple(session.quorum_losses))
+    current_log().runs.append(RunMetrics(session.name, _procedure_label(plan), conditions.value, session.worst, stall))
 
 
 def _has_recovered(view: ClusterView) -> bool:
@@ -263,7 +337,7 @@ def _classify_conditions(session: ScenarioExecutor, *, had_faults: bool) -> RunC
 
 
 def _procedure_label(plan: Plan) -> str:
-    return f"{plan.procedure} {plan.verb}"
+    return f"{plan.procedure or 'custom'} {plan.verb}"
 
 
 def read_end_state(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:
@@ -321,19 +395,33 @@ def assert_end(outcome: Outcome) -> None:
     here if the plan used ``accept_stall``, or if an injected fault caused it. It is also accepted in Kube-OVN's
     documented procedure, and pytest's summary then lists it (see :func:`exempted_violations`).
     """
+    __tracebackhide__ = True
     first_messages = {violation.invariant: violation.text for violation in reversed(exempted_violations(outcome))}
     current_log().excused += [
         ExemptedViolation(_procedure_label(outcome.result.plan), *item) for item in first_messages.items()
     ]
     violations = non_exempt_violations(outcome)
-    assert not violations, "\n".join(str(violation) for violation in violations)
+    if violations:
+        lines = [str(violation) for violation in violations]
+        if outcome._session is not None:
+            during_run = [violation for violation in violations if violation.at is not None]
+            explanation = outcome._session._explain(during_run, lines)
+            lines = [*explanation.lines(), "", "all violations:", *(f"  {line}" for line in lines)]
+        raise AssertionError("\n".join(lines))
     assert len(outcome.history.acknowledged(Database.NB)) > 10, "nb acknowledged too few writes to check anything"
     assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"
 
 
 def assert_quorum_never_lost(outcome: Outcome) -> None:
     """Assert that a majority of the voters of nb and sb was always running. No procedure or fault is exempt."""
-    assert outcome.worst_margin >= 0, "\n".join(map(str, outcome.quorum_losses))
+    __tracebackhide__ = True
+    if outcome.worst_margin >= 0:
+        return
+    lines = [str(loss) for loss in outcome.quorum_losses]
+    if outcome._session is not None and lines:
+        explanation = outcome._session._explain_quorum_loss()
+        lines = [*explanation.lines(), "", "all quorum losses:", *(f"  {line}" for line in lines)]
+    raise AssertionError("\n".join(lines))
 
 
 def wait_until_healthy(executor: LabExecutor, down: tuple[str, ...] = ()) -> None:

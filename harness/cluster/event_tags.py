@@ -16,6 +16,12 @@ class Outage(Enum):
     STALL = auto()
 
 
+class AttemptEvent(Enum):
+    """Events that separate the executions of a plan."""
+
+    ENDED = auto()
+
+
 @dataclass(frozen=True)
 class StepEvent:
     """The step with this number (counted from 1) started, or it failed."""

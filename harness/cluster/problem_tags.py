@@ -69,3 +69,11 @@ class ValueMismatch:
     """
 
     hosts: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True)
+class SetBy:
+    """The wrong part of the end state is set by the executor method ``method``, with ``target`` as an argument."""
+
+    method: str
+    target: object

@@ -14,6 +14,7 @@ from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
+from harness.cluster._pod_stops import PodStop, StopReason
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -206,6 +207,12 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
     def told(self) -> tuple[tuple[float, str], ...]:
         """Return (time, description) for each action of a container that a cluster view does not show."""
         return tuple((at - self._origin, description) for at, description in self.machines.told)
+
+    def pod_stops(self) -> tuple[PodStop, ...]:
+        """Return each deletion and restart of an ovn-central pod, with Kubernetes' reason for it."""
+        with self.guard():
+            stops = [stop for stop in self.kube.pod_stops if stop.app == CENTRAL]
+        return tuple(PodStop(stop.at - self._origin, stop.node, StopReason(stop.reason.value)) for stop in stops)
 
     def client(self) -> Client:
         return self._client

@@ -11,7 +11,7 @@ from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
 from harness.cluster.health import majority
 from harness.cluster.nb_leader import is_membership_settled
-from harness.cluster.problem_tags import ProblemKind, ValueMismatch
+from harness.cluster.problem_tags import ProblemKind, SetBy, ValueMismatch
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.saved_fields import original_min_ready_seconds
@@ -351,12 +351,14 @@ class FilesAfterRemoval(Invariant):
             node, pod = end.view.node(name), end.view.central_pod(name)
             reachable = node is not None and node.ready
             if pod is not None and reachable and pod.phase == "Running":
-                problems.append(f"pod {pod.name} is still running on the removed node {name}")
+                text = f"pod {pod.name} is still running on the removed node {name}"
+                problems.append(tag(text, SetBy("scale", CENTRAL)))
             files = end.files.get(name)
             cleared_at = self._cleared.get(name)
             was_restored = cleared_at is not None and self.context.put_back.get(name, -1.0) >= cleared_at
             if reachable and not was_restored and files is not None and files.databases:
-                problems.append(f"the removed node {name} still has {', '.join(files.databases)}")
+                text = f"the removed node {name} still has {', '.join(files.databases)}"
+                problems.append(tag(text, SetBy("remove_directory", name)))
         return problems
 
 
@@ -507,6 +509,8 @@ class SameMembers(Invariant):
                     text = (
                         f"{database} server at {host} has members {','.join(configured)}, expected {','.join(expected)}"
                     )
+                    if set(expected) <= set(configured):
+                        text = tag(text, SetBy("kick", database))
                     yield _tag_mismatch(text, [host, *configured], expected)
                 if not status.is_member:
                     yield f"{database} server at {host} is not a member (status: {status.status})"
@@ -540,18 +544,15 @@ class AddressAgreement(Invariant):
             listed = sorted(split_list(workload.env.get(variable, "")))
             if variable in workload.env and listed != expected:
                 text = f"{workload.ref} has {variable} {','.join(listed)}, expected {expected_text}"
-                problems.append(_tag_mismatch(text, listed, expected))
+                problems.append(tag(_tag_mismatch(text, listed, expected), SetBy("set_env", workload.name)))
             elif outdated:
-                problems.append(
-                    f"{workload.ref} has pods with outdated {variable} ({len(outdated)}, including {outdated[0]})"
-                )
+                text = f"{workload.ref} has pods with outdated {variable} ({len(outdated)}, including {outdated[0]})"
+                problems.append(tag(text, SetBy("delete_pods", workload.app)))
         labelled = sorted(node.address for node in end.view.labelled())
         if labelled != expected:
-            problems.append(
-                _tag_mismatch(
-                    f"the labeled nodes are {','.join(labelled)}, expected {expected_text}", labelled, expected
-                )
-            )
+            text = f"the labeled nodes are {','.join(labelled)}, expected {expected_text}"
+            wrong_node = end.view.name_at(min({*labelled} ^ {*expected}, default=""))
+            problems.append(tag(_tag_mismatch(text, labelled, expected), SetBy("label_node", wrong_node)))
         pods = [p for p in end.view.pods_of(CENTRAL) if not p.terminating and p.phase in ("Running", "Pending")]
         ready = sorted(pod.address or "" for pod in pods if pod.ready)
         if ready != expected:
@@ -559,9 +560,8 @@ class AddressAgreement(Invariant):
             problems.append(_tag_mismatch(text, ready, expected))
         central = end.view.workload(CENTRAL)
         if central is not None and central.replicas != len(expected):
-            problems.append(
-                tag(f"{central.ref} has {central.replicas} replicas, expected {len(expected)}", ValueMismatch())
-            )
+            text = f"{central.ref} has {central.replicas} replicas, expected {len(expected)}"
+            problems.append(tag(text, ValueMismatch(), SetBy("scale", CENTRAL)))
         return problems
 
 
@@ -699,14 +699,14 @@ class RolloutRestored(Invariant):
         for workload in end.view.workloads:
             before = end.before.workload(workload.name) if end.before is not None else None
             if workload.paused and (before is None or not before.paused or before.min_ready_seconds == BRAKE):
-                problems.append(tag(f"{workload.ref} was left paused", ProblemKind.LEFT_PAUSED))
+                text = f"{workload.ref} was left paused"
+                problems.append(tag(text, ProblemKind.LEFT_PAUSED, SetBy("pause", workload.name)))
             if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):
                 continue
             if workload.min_ready_seconds != before.min_ready_seconds:
                 previous = f"originally {before.min_ready_seconds}"
-                problems.append(
-                    f"{workload.ref} was left with minReadySeconds {workload.min_ready_seconds} ({previous})"
-                )
+                text = f"{workload.ref} was left with minReadySeconds {workload.min_ready_seconds} ({previous})"
+                problems.append(tag(text, SetBy("patch_rollout", workload.name)))
         return problems
 
 

@@ -15,7 +15,9 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._explanation import Explanation
 from harness.cluster.client_history import History
+from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
@@ -42,10 +44,13 @@ from harness.rehearsal.verdict import (
     departing_and_joining_nodes,
 )
 from harness.runner import Pace
+from harness.runner._explain.failure import FailureExplainer
+from harness.runner._explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
+from harness.util.tagged_text import tag
 
 __all__ = [
     "CONVERGENCE_TIMEOUT",
@@ -121,6 +126,8 @@ class RunSummary:
     """Whether the tested program recovers databases that have no leader, so writes cannot succeed until it has."""
     ends_without_quorum: bool = False
     """Whether nb or sb had no quorum at the end, or regained it only because the lab undid a permanent fault."""
+    explanation: Explanation | None = None
+    """The explanation of a failed run. A refused run has one if its event log was kept."""
 
     @property
     def has_failed(self) -> bool:
@@ -150,7 +157,8 @@ def run_recorded(case: Case, backend: str = "sim") -> tuple[RunSummary, Recordin
     """
     recorder = RunRecorder()
     summary, history = _run_in_new_lab(case, backend, case.tape(), recorder, tell=True)
-    return summary, recorder.recording(backend, summary.verdict.value, summary.reasons, history)
+    recording = recorder.recording(backend, summary.verdict.value, summary.reasons, history)
+    return summary, replace(recording, explanation=summary.explanation)
 
 
 def _run_in_new_lab(
@@ -186,6 +194,7 @@ class RehearsalRun:
         self._recorder = recorder
         self._oracle = Oracle(case, lab)
         observer = self._oracle.observer
+        observer.trace = self._trace = RunTrace(lab.now())
         self._timeline = Timeline(observer, recorder)
         self._injector = FaultInjector(lab, observer, self._timeline, case, reached)
         self._request = case.wanted
@@ -245,6 +254,7 @@ class RehearsalRun:
         except BadInput as error:
             if not self._outcomes:
                 raise
+            self._trace.record_planning_error(self._lab.now(), error)
             # On a retry, an error from planning means that the work is complete or that the command cannot be rerun.
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
@@ -266,7 +276,8 @@ class RehearsalRun:
         self._outcomes.append(outcome)
         if self._recorder is not None:
             self._recorder.end_attempt(outcome)
-        self._timeline.log_event(self._lab.now(), f"attempt ended: {outcome}" + (f": {reason}" if reason else ""))
+        message = f"attempt ended: {outcome}" + (f": {reason}" if reason else "")
+        self._timeline.log_event(self._lab.now(), tag(message, AttemptEvent.ENDED))
         self._oracle.record_outcome(outcome, reason, action_count)
 
     def _retry(self) -> None:
@@ -396,6 +407,7 @@ class RehearsalRun:
         verdict, reasons = self.evaluate()
         assert self._history is not None, "the run must finish before it is summarized"
         nb, sb = (self._history.longest_stall(database) for database in (Database.NB, Database.SB))
+        needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
         return RunSummary(
             case=self._case,
             verdict=verdict,
@@ -415,7 +427,14 @@ class RehearsalRun:
             unused=self._tape.unused,
             ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
+            explanation=self._explain(reasons) if needs_explanation else None,
         )
+
+    def _explain(self, reasons: tuple[str, ...]) -> Explanation:
+        observer = self._oracle.observer
+        violations = [violation for violation in observer.monitor.violations if str(violation) in reasons]
+        explainer = FailureExplainer(observer, names_step_classes=is_python_procedure(self._case.wanted.procedure))
+        return explainer.explain(violations, reasons)
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
         lab_events = getattr(self._lab, "told", None)

@@ -5,10 +5,11 @@ from __future__ import annotations
 import shlex
 import time
 from collections import Counter, deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import groupby
 from typing import Any
 
-from harness.cluster.event_tags import is_step_start
+from harness.cluster.event_tags import AttemptEvent, is_step_start
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import API_VERSION
@@ -29,7 +30,7 @@ from harness.report._exposure_text import exposure_data, exposure_lines
 from harness.report.wording import format_count
 from harness.util import compiled
 from harness.util.quoting import clean
-from harness.util.tagged_text import keep_tags
+from harness.util.tagged_text import has_tag, keep_tags
 
 DEFAULT_LAB = ClusterSpec(members=3, spares=1)
 """The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit sizes that match it."""
@@ -166,7 +167,9 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
         lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.words)}"]
-        lines += [f"    {line}" for line in event_log_lines(failure.shortest_run)] if details else []
+        lines += [f"  {line}" for line in explanation_lines(failure.shortest_run)]
+        if details:
+            lines += ["  event log:", *(f"    {line}" for line in event_log_lines(failure.shortest_run))]
         lines += [f"  OVS bug: {failure.ovs_bug}"] if failure.ovs_bug else []
         lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
         lines += (
@@ -367,11 +370,32 @@ def group_by_fault_type(tally: RehearsalTally) -> tuple[dict[str, Counter[Verdic
     return outcomes, stalls
 
 
+def explanation_lines(summary: RunSummary) -> list[str]:
+    """Return the explanation of a failed run, or no lines if the run has none."""
+    return summary.explanation.lines() if summary.explanation is not None else []
+
+
+def _collapse_repeated_attempts(events: Sequence[tuple[float, str]]) -> list[tuple[float, str]]:
+    """Replace the attempts that have the same events as the preceding attempt with one entry that counts them."""
+    attempts: list[list[tuple[float, str]]] = [[]]
+    for event in events:
+        attempts[-1].append(event)
+        if has_tag(event[1], AttemptEvent.ENDED):
+            attempts.append([])
+    collapsed: list[tuple[float, str]] = []
+    for _, group in groupby(attempts, lambda attempt: [event[1] for event in attempt]):
+        first, *repeats = group
+        collapsed += first
+        if repeats:
+            collapsed.append((repeats[-1][-1][0], f"{format_count(len(repeats), 'more attempt')} had the same events"))
+    return collapsed
+
+
 def event_log_lines(summary: RunSummary) -> Iterator[str]:
     """Yield the run's timestamped event log. Consecutive steps that took no time are merged into one line."""
     merged_steps: list[str] = []
     previous_time = -1.0
-    for at, message in (*summary.story, (-2.0, "")):
+    for at, message in (*_collapse_repeated_attempts(summary.story), (-2.0, "")):
         is_step = is_step_start(message)
         if merged_steps and (at != previous_time or not is_step):
             text = f"{merged_steps[0]} ... {merged_steps[-1]}" if len(merged_steps) > 1 else merged_steps[0]
@@ -452,6 +476,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "secondsToleratingNothing": summary.at_zero,
         "secondsWithoutMajority": summary.without,
         "endsWithoutQuorum": summary.ends_without_quorum,
+        "explanation": summary.explanation.as_dict() if summary.explanation is not None else None,
         "story": [{"at": at, "what": message} for at, message in summary.story],
         "replay": replay_command(summary.case, options),
         "replayOvsdb": replay_command(summary.case, options, "ovsdb"),

@@ -6,12 +6,15 @@ plugin stays cheap.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from harness.cluster.recording import Recording
 
 
 class RunConditions(StrEnum):
@@ -21,6 +24,7 @@ class RunConditions(StrEnum):
     FAULTS = "faults injected"
     STALL_ACCEPTED = "--accept-stall"
     NO_QUORUM = "no quorum at start"
+    STOPPED = "stopped by an error"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,14 +56,19 @@ class ExemptedViolation:
 
 @dataclass(slots=True)
 class RunLog:
-    """The measurements of the procedure runs in one or more tests. ``excused`` lists the tolerated violations."""
+    """The measurements of the procedure runs in one or more tests. ``excused`` lists the tolerated violations.
+
+    If ``records_timelines`` is true, each run sets ``build_timeline`` to a function that returns its timeline.
+    """
 
     runs: list[RunMetrics] = field(default_factory=list)
     excused: list[ExemptedViolation] = field(default_factory=list)
+    records_timelines: bool = False
+    build_timeline: Callable[[], Recording] | None = None
 
     def to_data(self) -> dict[str, Any]:
         """Return plain values that pytest-xdist can send from a worker to the controller."""
-        return asdict(self)
+        return {"runs": list(map(asdict, self.runs)), "excused": list(map(asdict, self.excused))}
 
     def extend(self, data: dict[str, Any]) -> None:
         """Add the entries of a log that was serialized with :meth:`to_data`."""

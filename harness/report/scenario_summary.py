@@ -10,14 +10,21 @@ from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLo
 HEADINGS = ("procedure", "conditions", "examples", "worst quorum margin", "longest write stall")
 TEXT_COLUMNS = 2
 LEGEND = "quorum margin: how many more servers could fail; below 0, a database had no quorum"
+FAULT_LEGEND = (
+    "faults injected: while a procedure restarts or removes one of three members, the margin is 0.",
+    "  A fault on a second member then takes it to -1, even for a guarded procedure. No order of steps",
+    "  can prevent that, so assert_end accepts a quorum loss that would not have happened without the fault.",
+)
 
 
 def format_summary(log: RunLog) -> dict[str, list[str]]:
     """Return the lines of each section of the summary, by title. There is one table for each backend."""
-    sections = {
-        f"procedures on {backend}": [*_format_table([run for run in log.runs if run.backend == backend]), LEGEND]
-        for backend in sorted({run.backend for run in log.runs})
-    }
+    sections = {}
+    for backend in sorted({run.backend for run in log.runs}):
+        runs = [run for run in log.runs if run.backend == backend]
+        lines = sections[f"procedures on {backend}"] = [*_format_table(runs), LEGEND]
+        if any(run.conditions == RunConditions.FAULTS and run.worst_margin < 0 for run in runs):
+            lines += FAULT_LEGEND
     if log.excused:
         sections["violations exempted by assert_end"] = _format_exempted(log.excused)
     return sections

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster import Database
+from harness.cluster._pod_stops import PodStop, read_pod_stops
 from harness.cluster._quorum import QuorumReader, watch_quorum
 from harness.cluster.faults import FaultKind
 from harness.executor import (
@@ -153,6 +154,9 @@ class ExecutorWrapper:
 
     def watch_quorum(self) -> QuorumReader | None:
         return watch_quorum(self.inner)
+
+    def pod_stops(self) -> Sequence[PodStop] | None:
+        return read_pod_stops(self.inner)
 
     inject = _delegated(LabExecutor.inject)
     arm = _delegated(LabExecutor.arm)

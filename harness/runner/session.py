@@ -25,6 +25,7 @@ from harness.invariants.actions import MUTATING_METHODS, OPERATOR
 from harness.invariants.procedure import WorstMargin
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
+from harness.runner._explain.trace import RunTrace
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.journal import Journal
 from harness.runner.recorder import RunRecorder
@@ -113,6 +114,8 @@ class Observer:
         before = lab.fired() if self._reports_faults else ()
         self._forwarded_faults = len(before)  # Skip the faults that were injected before the run.
         self.last: ClusterView | None = None
+        self.trace: RunTrace | None = None
+        """The record from which a failure can be explained. Set it before the run to enable tracing."""
         self._read_quorum = watch_quorum(lab)
         self._recorder: RunRecorder | None = None
         monitor.context.has_quorum_events = self._read_quorum is not None
@@ -200,7 +203,9 @@ class ObservedExecutor(ExecutorWrapper):
         lab, monitor = self.observer.lab, self.observer.monitor
         self.observer.catch_up()
         act = OperatorAction(lab.now(), self._actor, action.method_name, action.arguments, self.observer.current_view())
+        earlier_violations = len(monitor.violations)
         monitor.act(act)
+        violations = monitor.violations[earlier_violations:]
         self.acts += 1
         text: str | None = None
         try:
@@ -212,7 +217,10 @@ class ObservedExecutor(ExecutorWrapper):
             text = "" if action.method_name == "kick" else None
             raise
         finally:  # The mutation may have been applied even if the run ends here or the operator dies.
+            earlier_violations = len(monitor.violations)
             monitor.record_response(act, text)
+            if self.observer.trace is not None:
+                self.observer.trace.record_change(act, [*violations, *monitor.violations[earlier_violations:]])
         return result
 
     def sleep(self, seconds: float) -> None:
@@ -249,12 +257,19 @@ class ObservedExecutor(ExecutorWrapper):
         control: StopControl | None = None,
     ) -> AttemptResult:
         """Run ``plan`` once, and return the result or the error as an :class:`AttemptResult`."""
+        trace = self.observer.trace if self._actor == OPERATOR else None
+        if trace is not None:
+            watch = trace.start_attempt(watch)
         try:
             result = Runner(self, plan, journal=journal, watch=watch, pace=pace, control=control).run()
         except OperatorDied:
             return AttemptResult("died")
         except OvnswapError as error:
+            if trace is not None:
+                trace.record_stop(self.now(), error, self.observer.last)
             return AttemptResult("refused" if isinstance(error, Refused) else "stopped", str(error), error=error)
+        if trace is not None:
+            trace.has_finished = True
         return AttemptResult("done", result=result)
 
     def ended(self, how: str, reason: str = "") -> None:

@@ -30,7 +30,7 @@ class KeepsLabel(Invariant):
 def test_scenario_run_checks_custom_invariants() -> None:
     with closing(executors.create("sim", ClusterSpec())) as lab:
         outcome = scenario.swap(lab, guarded.remove(lab.view(), OLD_NODE), own=(KeepsLabel,))
-    with pytest.raises(AssertionError, match=rf"^OURS-1: \d+ s: {OLD_NODE} has lost its label\n"):
+    with pytest.raises(AssertionError, match=rf"^{OLD_NODE} has lost its label \(at \d+:\d\d, OURS-1\)\n"):
         scenario.assert_end(outcome)
 
 

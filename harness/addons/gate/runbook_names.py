@@ -65,6 +65,8 @@ class RunbookNames:
         run = failure.shortest_run
         events = tuple((at, self.rename_in_text(message)) for at, message in run.story)
         shortest = replace(run, reasons=tuple(map(self.rename_in_text, run.reasons)), story=events)
+        if run.explanation is not None:
+            shortest = replace(shortest, explanation=run.explanation.map_text(self.rename_in_text))
         return replace(
             failure,
             shortest_run=shortest,
@@ -76,6 +78,7 @@ class RunbookNames:
         return replace(
             recording,
             reasons=tuple(map(self.rename_in_text, recording.reasons)),
+            explanation=recording.explanation and recording.explanation.map_text(self.rename_in_text),
             attempts=tuple(map(self._rename_in_attempt, recording.attempts)),
             server_timelines=tuple(
                 replace(lane, node=self.rename_in_text(lane.node)) for lane in recording.server_timelines

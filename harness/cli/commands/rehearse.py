@@ -57,7 +57,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
-from harness.report.rehearsal_text import event_log_lines, replay_command, summary_data
+from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.util.signals import block_signals
 
 if TYPE_CHECKING:
@@ -491,6 +491,8 @@ def _run_once(
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and path is None:
         del event_log[:-1]  # The events were already printed during the run, so print only the last line.
+    if summary.has_failed:
+        event_log += ["", *explanation_lines(summary)]
     fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)

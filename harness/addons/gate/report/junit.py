@@ -15,7 +15,7 @@ from harness.addons.gate.report.text import (
     verdict_line,
 )
 from harness.addons.gate.result import FailureMode, GateResult
-from harness.report.rehearsal_text import event_log_lines
+from harness.report.rehearsal_text import event_log_lines, explanation_lines
 from harness.util.phrases import count_noun
 
 _ILLEGAL_XML_CHARACTERS = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
@@ -82,6 +82,7 @@ def _failure_text(result: GateResult, failure: FailureMode) -> str:
     return "\n".join(
         [
             heading,
+            *explanation_lines(failure.shortest_run),
             f"on {failure.variant.description}:",
             *event_log_lines(failure.shortest_run),
             *format_real_replay(failure),

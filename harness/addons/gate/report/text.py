@@ -21,7 +21,8 @@ from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
-from harness.report.rehearsal_text import event_log_lines, replay_command, subject, summary_data
+from harness.rehearsal.single_run import Verdict
+from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -128,6 +129,7 @@ def _describe_exempt_runs(result: GateResult) -> str:
 
 def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -> Iterator[str]:
     yield f"{format_location(result, failure.line, failure.file)}: {format_failure_headline(failure)}"
+    yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
     if details:
         example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
         other = example.node if example is not None and example.has_named_target and example.node != node else ""
@@ -218,6 +220,10 @@ def format_location(result: GateResult, line: int, file: str = "") -> str:
 def format_failure_headline(failure: FailureMode) -> str:
     """Describe a group of failed runs in one line, including how often and where the failure occurs."""
     reason = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(failure.shortest_run.reasons[0]))
+    explanation = failure.shortest_run.explanation
+    if failure.verdict is Verdict.STUCK and explanation is not None and explanation.stopped_step is not None:
+        # The first reason is only something that the unfinished plan left behind.
+        reason = f"step {explanation.stopped_step.number} ({clean(explanation.stopped_step.title)}) did not finish"
     only = (
         f"; occurs only with Kube-OVN {failure.release} (use --kube-ovn to test your release)"
         if failure.release

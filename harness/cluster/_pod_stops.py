@@ -1,0 +1,36 @@
+"""The reasons for which the ovn-central pods of a lab stopped. A cluster view does not show them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from enum import Enum
+from typing import NamedTuple
+
+
+class StopReason(Enum):
+    """The reason why Kubernetes deleted a pod or restarted its container. The values are those of ``fake_kube``."""
+
+    ROLLOUT = "rollout"
+    SCALE_DOWN = "scale-down"
+    REQUEST = "request"
+    NODE_LOST = "node-lost"
+    NODE_AFFINITY = "node-affinity"
+    LIVENESS = "liveness"
+    EXITED = "exited"
+
+
+class PodStop(NamedTuple):
+    """A stop of the ovn-central pod on ``node``. ``at`` is in seconds on the executor's clock."""
+
+    at: float
+    node: str
+    reason: StopReason
+
+
+def read_pod_stops(executor: object) -> Sequence[PodStop] | None:
+    """Return the pod stops so far, or None if the executor does not know their reasons.
+
+    Executors provide them through an optional ``pod_stops`` method. The ``sim`` and ``ovsdb`` backends have it.
+    """
+    read: Callable[[], Sequence[PodStop] | None] | None = getattr(executor, "pod_stops", None)
+    return read() if read is not None else None

@@ -1,0 +1,294 @@
+"""Follow a stopped server or a quorum loss back to the change or fault that caused it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster._pod_stops import PodStop, StopReason, read_pod_stops
+from harness.cluster._quorum import QuorumSample
+from harness.cluster.faults import CLEARING_FAULTS
+from harness.executor import Capability, LabExecutor
+from harness.invariants import OperatorAction
+from harness.invariants.procedure import kicked_host
+from harness.runner._explain import remedies
+from harness.runner._explain.remedies import Remedy
+from harness.runner._explain.trace import Change, RunTrace
+from harness.util.phrases import count_noun
+
+Event = tuple[float, str]
+
+REPORTING_DELAY = 1.0
+"""The seconds on the executor's clock by which the kubelet may notice an exit after the servers have stopped."""
+
+_TEMPLATE_METHODS = ("set_env", "restart_rollout")
+_STOP_DESCRIPTIONS = {
+    StopReason.ROLLOUT: "the ReplicaSet deleted the pod on {node} for the rollout",
+    StopReason.SCALE_DOWN: "the ReplicaSet had too many pods, and deleted the pod on {node}",
+    StopReason.NODE_LOST: "Kubernetes removed the pod on {node}, because the node was unreachable or deleted",
+    StopReason.NODE_AFFINITY: "the kubelet on {node} rejected the pod, because the node no longer has the label",
+    StopReason.LIVENESS: "the kubelet killed the container on {node}, because its liveness probe failed",
+    StopReason.EXITED: "the container on {node} exited",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """The ``change`` or the ``fault`` that caused a problem, and the events in between. Both may be unknown."""
+
+    change: Change | None = None
+    fault: str = ""
+    events: tuple[Event, ...] = ()
+    remedy: Remedy | None = None
+
+
+class CauseFinder:
+    """The evidence of one finished run. ``samples`` are its changes of quorum, and ``view`` provides the node names."""
+
+    def __init__(
+        self, lab: LabExecutor, trace: RunTrace, samples: Sequence[QuorumSample], view: ClusterView | None
+    ) -> None:
+        self._changes = trace.changes
+        self._started = trace.started
+        self._samples = samples
+        self._pod_stops = read_pod_stops(lab)
+        views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
+        self._names = {node.address: node.name for known in views if known is not None for node in known.nodes}
+        fired = lab.fired() if Capability.FAULTS in lab.capabilities else ()
+        self._faults = [
+            (at, fault) for at, fault, had_effect in fired if had_effect and fault.kind not in CLEARING_FAULTS
+        ]
+
+    # -- Queries --
+
+    def find_last_change(self, until: float, matches: Callable[[OperatorAction], bool]) -> Change | None:
+        earlier = (change for change in reversed(self._changes) if change.action.at <= until)
+        return next((change for change in earlier if matches(change.action)), None)
+
+    def list_faults(self, until: float) -> list[Event]:
+        """Return the faults that were injected during the run, up to the time ``until``."""
+        return [(at, f"injected fault: {fault}") for at, fault in self._faults if self._started <= at <= until]
+
+    def list_recent_changes(self, until: float, count: int) -> list[Event]:
+        """Return the last ``count`` changes that affect the servers, their nodes or their files."""
+        relevant = [change for change in self._changes if change.action.at <= until and _is_disruptive(change.action)]
+        return [self.describe(change) for change in relevant[-count:]]
+
+    def describe(self, change: Change) -> Event:
+        action = change.action
+        actor = f"step {change.step.number}" if change.step is not None else action.actor
+        if change.step is not None and change.step.attempt:
+            actor += f" of attempt {change.step.attempt + 1}"
+        return action.at, f"{actor} {self._describe_action(action)}"
+
+    def _describe_action(self, action: OperatorAction) -> str:
+        first = str(action.arguments[0]) if action.arguments else ""
+        match action.what:
+            case "kick" if host := kicked_host(action):
+                return f"kicked {self._name(host)} from {action.database}{self._describe_remaining(action, host)}"
+            case "set_env":
+                return f"changed {action.arguments[2]} in the pod template of {action.arguments[1]}"
+            case "restart_rollout":
+                return f"restarted the rollout of {action.arguments[1]}"
+            case "pause" | "resume":
+                return f"{action.what}d the rollout of {first}"
+            case "scale":
+                return f"scaled {first} to {action.arguments[1]}"
+            case "delete_pod":
+                return f"deleted the pod on {_node_of_deleted_pod(action) or first}"
+            case "delete_pods":
+                return f"deleted all {first} pods"
+            case "label_node":
+                return f"removed the label from {first}" if action.arguments[2] is None else f"labeled {first}"
+            case "remove_directory":
+                return f"deleted database files on {first}"
+        return f"ran: {action}"
+
+    def _describe_remaining(self, kick: OperatorAction, host: str) -> str:
+        """Return the number of voters after ``kick`` as a clause, or "" if the removal never took effect."""
+        later = (sample for sample in self._samples if sample.database is kick.database and sample.at >= kick.at)
+        after = next((sample for sample in later if host not in sample.members), None)
+        return f", which left {count_noun(len(after.members), 'voter')}" if after is not None else ""
+
+    def _name(self, host: str) -> str:
+        return self._names.get(host, host)
+
+    def _history(self, database: Database, until: float) -> list[QuorumSample]:
+        return [sample for sample in self._samples if sample.database is database and sample.at <= until]
+
+    # -- Quorum --
+
+    def explain_quorum_loss(self, loss: QuorumSample) -> Cause:
+        """Return the cause of the last failure before ``loss``, with the events that used up the fault tolerance."""
+        history = self._history(loss.database, loss.at)
+        history = history[: history.index(loss) + 1]
+        previous = history[-2] if len(history) > 1 else loss
+        removed = sorted(set(previous.members) - set(loss.members))
+        stopped = sorted((previous.running - loss.running).intersection(loss.members))
+        if stopped:
+            cause = self._explain_stop(history, stopped[0])
+        elif removed and (kick := self._find_kick(loss.database, removed[0], loss.at)) is not None:
+            cause = Cause(kick, events=(self.describe(kick),), remedy=remedies.KICK_WHILE_DOWN)
+        else:
+            cause = Cause(events=tuple(self.list_recent_changes(loss.at, 2)))
+        return self._add_low_tolerance(cause, history, is_restart=bool(stopped))
+
+    def explain_unsafe_change(self, change: Change, database: Database) -> Cause:
+        """Return ``change``, which would leave ``database`` without quorum, with the events that made it unsafe."""
+        is_kick = change.action.what == "kick"
+        remedy = remedies.KICK_WHILE_DOWN if is_kick else remedies.BY_METHOD.get(change.action.what)
+        cause = Cause(change, events=(self.describe(change),), remedy=remedy)
+        history = self._history(database, change.action.at)
+        is_restart = change.action.what in ("delete_pod", "resume")
+        return self._add_low_tolerance(cause, history, is_restart=is_restart) if history else cause
+
+    def _add_low_tolerance(self, cause: Cause, history: Sequence[QuorumSample], *, is_restart: bool) -> Cause:
+        """Add the kicks and the other stopped servers that made the database vulnerable to ``cause``."""
+        last = history[-1]
+        removed = sorted({host for sample in history for host in sample.members} - set(last.members))
+        kicks = [kick for host in removed if (kick := self._find_kick(last.database, host, last.at)) is not None]
+        events = [self.describe(kick) for kick in kicks]
+        for host in sorted(set(last.members) - last.running):
+            events += self._explain_stop(history, host).events
+        remedy = cause.remedy
+        if is_restart and len(last.members) <= 2 and remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD):
+            remedy = remedies.RESTART_BEFORE_KICK if kicks else remedies.ADD_VOTER_FIRST
+        return replace(cause, events=(*events, *cause.events), remedy=remedy)
+
+    def _find_kick(self, database: Database, host: str, until: float) -> Change | None:
+        return self.find_last_change(until, lambda act: act.database is database and _is_kick_of(act, host))
+
+    # -- Stopped servers --
+
+    def explain_down_member(self, until: float) -> Cause | None:
+        """Return why a member was not running at the time ``until``, or None if all members were running."""
+        for database in DATABASES:
+            history = self._history(database, until)
+            for host in sorted(set(history[-1].members) - history[-1].running) if history else ():
+                cause = self._explain_stop(history, host)
+                still_down = until, f"the {database} member on {self._name(host)} was still not running"
+                return replace(cause, events=(*cause.events, still_down), remedy=remedies.KEEP_MEMBER_STARTABLE)
+        return None
+
+    def _explain_stop(self, history: Sequence[QuorumSample], host: str) -> Cause:
+        """Return why the member on ``host`` is not running at the end of ``history``."""
+        node = self._name(host)
+        since, stopped_at = _find_last_uptime(history, host)
+        if stopped_at is None:
+            return Cause(events=((history[0].at, f"the server on {node} was not running"),))
+        faults = [(at, fault) for at, fault in self._faults if node in fault.nodes and since <= at <= stopped_at]
+        stop = self._find_pod_stop(node, since, stopped_at)
+        is_consequence = stop is None or stop.reason in (StopReason.EXITED, StopReason.LIVENESS)
+        stop_events = _describe_stop(stop) if stop is not None else [(stopped_at, f"the server on {node} stopped")]
+        if faults and (is_consequence or (stop is not None and faults[-1][0] > stop.at)):
+            at, fault = faults[-1]
+            return Cause(fault=str(fault), events=((at, f"injected fault: {fault}"), *stop_events))
+        changes = self._find_changes_behind(stop, host, since, stopped_at)
+        events = (*map(self.describe, changes), *stop_events)
+        if not changes:
+            return Cause(events=events)
+        return Cause(changes[-1], events=events, remedy=remedies.BY_METHOD.get(changes[-1].action.what))
+
+    def _find_pod_stop(self, node: str, since: float, stopped_at: float) -> PodStop | None:
+        stops = [stop for stop in self._pod_stops or () if stop.node == node and stop.at >= since]
+        before = [stop for stop in stops if stop.at <= stopped_at]
+        if before:
+            return before[-1]
+        return next((stop for stop in stops if stop.at <= stopped_at + REPORTING_DELAY), None)
+
+    def _find_changes_behind(self, stop: PodStop | None, host: str, since: float, stopped_at: float) -> list[Change]:
+        """Return the changes that led to ``stop``. The last one triggered it."""
+        node, until = self._name(host), stop.at if stop is not None else stopped_at
+
+        def find(matches: Callable[[OperatorAction], bool]) -> list[Change]:
+            change = self.find_last_change(until, matches)
+            return [change] if change is not None else []
+
+        match stop.reason if stop is not None else None:
+            case StopReason.ROLLOUT:
+                template = find(_changes_template)
+                trigger = find(lambda act: _changes_template(act) or _is_central(act, "resume"))
+                return template if trigger == template else [*template, *trigger]
+            case StopReason.SCALE_DOWN:
+                return find(lambda act: _is_central(act, "scale"))
+            case StopReason.REQUEST:
+                return find(lambda act: _deletes_pod_on(act, node))
+            case StopReason.NODE_AFFINITY:
+                return find(lambda act: act.what == "label_node" and act.arguments[0] == node)
+        direct = find(lambda act: act.at >= since and (_is_kick_of(act, host) or _damages_node(act, node)))
+        if direct or self._pod_stops is not None:
+            return direct
+        # Real Kubernetes does not report its reason, so use the last change that can have deleted the pod.
+        return find(lambda act: _deletes_pod_on(act, node) or _can_replace_pods(act))
+
+    # -- Pods that cannot start --
+
+    def explain_pending_pod(self, view: ClusterView) -> Cause | None:
+        """Return why ``view`` has an ovn-central pod without a node, or None if it has no such pod."""
+        central = view.workload(CENTRAL)
+        if central is None or not any(pod.active and pod.node is None for pod in view.pods_of(CENTRAL)):
+            return None
+        change = self.find_last_change(
+            view.at, lambda act: _is_central(act, "scale") or act.what in ("label_node", "cordon")
+        )
+        counts = f"{count_noun(central.replicas, 'replica')}, {count_noun(len(view.labelled()), 'labeled node')}"
+        events = [self.describe(change)] if change is not None else []
+        events.append((view.at, f"the scheduler had no node for a pod of {CENTRAL} ({counts})"))
+        return Cause(change, events=tuple(events), remedy=remedies.MATCH_REPLICAS)
+
+
+def _find_last_uptime(history: Iterable[QuorumSample], host: str) -> tuple[float, float | None]:
+    """Return when the server on ``host`` last started and stopped. The stop is None if the server never ran."""
+    since, stopped_at, was_running = 0.0, None, False
+    for sample in history:
+        is_running = host in sample.running
+        if is_running and not was_running:
+            since = sample.at
+        elif was_running and not is_running:
+            stopped_at = sample.at
+        was_running = is_running
+    return since, stopped_at
+
+
+def _describe_stop(stop: PodStop) -> list[Event]:
+    if stop.reason is StopReason.REQUEST:  # The change that deleted the pod is already an event.
+        return []
+    return [(stop.at, _STOP_DESCRIPTIONS[stop.reason].format(node=stop.node))]
+
+
+def _is_central(action: OperatorAction, method: str) -> bool:
+    return action.what == method and action.arguments[0] == CENTRAL
+
+
+def _changes_template(action: OperatorAction) -> bool:
+    return action.what in _TEMPLATE_METHODS and action.arguments[1] == CENTRAL
+
+
+def _can_replace_pods(action: OperatorAction) -> bool:
+    return _changes_template(action) or _is_central(action, "resume") or _is_central(action, "scale")
+
+
+def _is_kick_of(action: OperatorAction, host: str) -> bool:
+    return action.what == "kick" and kicked_host(action) == host
+
+
+def _damages_node(action: OperatorAction, node: str) -> bool:
+    methods = ("remove_directory", "set_aside", "stop_machine", "delete_node")
+    return action.what in methods and action.arguments[0] == node
+
+
+def _node_of_deleted_pod(action: OperatorAction) -> str | None:
+    """Return the node of the ovn-central pod that a ``delete_pod`` action deletes, or None for any other pod."""
+    return next((pod.node for pod in action.view.pods_of(CENTRAL) if pod.name == action.arguments[0]), None)
+
+
+def _deletes_pod_on(action: OperatorAction, node: str) -> bool:
+    return _is_central(action, "delete_pods") or (action.what == "delete_pod" and _node_of_deleted_pod(action) == node)
+
+
+def _is_disruptive(action: OperatorAction) -> bool:
+    if action.what == "delete_pod":
+        return _node_of_deleted_pod(action) is not None
+    methods = ("kick", "remove_directory", "set_aside", "found_cluster", "stop_machine", "delete_node")
+    return action.what in (*methods, "label_node") or _can_replace_pods(action) or _is_central(action, "delete_pods")

@@ -1,0 +1,176 @@
+"""Select the first problem of a failed run, and assemble its explanation."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from harness.cluster._explanation import Explanation, format_clock
+from harness.cluster._quorum import QuorumSample
+from harness.cluster.problem_tags import SetBy
+from harness.errors import WaitTimeout
+from harness.invariants import Violation
+from harness.invariants.base import find_invariant_id
+from harness.invariants.procedure import KickConfirmed, QuorumMargin, WorstMargin
+from harness.runner._explain import remedies
+from harness.runner._explain.causes import Cause, CauseFinder, Event
+from harness.runner._explain.trace import RunTrace, Stop
+from harness.runner.session import Observer
+from harness.util.tagged_text import find_tag
+
+MAX_EVENTS = 7
+"""The maximum number of events in an explanation. The latest ones are kept."""
+RECENT_CHANGES = 3
+"""The number of changes that are listed if the cause of a problem is unknown."""
+PREDICTION_SECONDS = 30.0
+"""The seconds on the executor's clock within which a quorum loss counts as the one that property P1 predicted."""
+
+
+class FailureExplainer:
+    """The explainer of the run that ``observer`` has traced. It does not query the cluster or advance its clock.
+
+    If ``names_step_classes`` is true, a fix also names the step classes that a Python procedure can use.
+    """
+
+    def __init__(self, observer: Observer, *, names_step_classes: bool) -> None:
+        assert observer.trace is not None, "the run must have been traced"
+        self._trace: RunTrace = observer.trace
+        self._samples = observer.monitor.get_property(WorstMargin).samples
+        self._causes = CauseFinder(observer.lab, self._trace, self._samples, observer.last)
+        self._ended = max(observer.monitor.context.at or 0.0, observer.last.at if observer.last is not None else 0.0)
+        self._names_step_classes = names_step_classes
+
+    def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
+        """Explain the first of ``violations``, or else the step that did not finish, or else the first end problem.
+
+        ``violations`` occurred during the run, and ``end_problems`` describe what is wrong after it.
+        """
+        if violations:
+            return self._explain_violation(min(violations, key=lambda violation: violation.at or 0.0))
+        if self._trace.stops and not self._trace.has_finished:
+            return self._explain_stop(self._trace.stops[0])
+        return self._explain_end_state(end_problems[0])
+
+    def explain_first_quorum_loss(self) -> Explanation:
+        """Explain the first quorum loss, even if it is exempt. The run must have had one."""
+        return self._explain_quorum_loss(next(sample for sample in self._samples if sample.margin < 0))
+
+    def list_faults(self) -> list[Event]:
+        """Return the faults that were injected during the run."""
+        return self._causes.list_faults(self._ended)
+
+    def _explain_violation(self, violation: Violation) -> Explanation:
+        at = violation.at or 0.0
+        if violation.invariant in (QuorumMargin.id, WorstMargin.id):
+            for sample in self._samples:
+                is_same = sample.database is violation.database and at <= sample.at <= at + PREDICTION_SECONDS
+                if is_same and sample.margin < 0:
+                    return self._explain_quorum_loss(sample)
+        change = next((change for change in self._trace.changes if violation in change.violations), None)
+        remedy = remedies.BY_PROPERTY.get(violation.invariant)
+        if change is None:
+            events = (*self._causes.list_faults(at), *self._causes.list_recent_changes(at, RECENT_CHANGES))
+            cause = Cause(events=events, remedy=remedy)
+        elif violation.invariant == QuorumMargin.id and violation.database is not None:
+            cause = self._causes.explain_unsafe_change(change, violation.database)
+        else:
+            earlier = self._trace.changes[: self._trace.changes.index(change)]
+            kicks = [
+                kick for kick in earlier if kick.action.what == "kick" and kick.action.database is violation.database
+            ]
+            related = kicks[-1:] if violation.invariant == KickConfirmed.id else []
+            cause = Cause(change, events=tuple(map(self._causes.describe, [*related, change])), remedy=remedy)
+        problem = f"{violation.text.removeprefix('operator: ')} (at {format_clock(at)}, {violation.invariant})"
+        return self._add_stops(self._assemble(problem, cause), since=at)
+
+    def _explain_quorum_loss(self, loss: QuorumSample) -> Explanation:
+        later = [sample for sample in self._samples[self._samples.index(loss) :] if sample.database is loss.database]
+        recovery = next((sample for sample in later if sample.margin >= 0), None)
+        if recovery is not None:
+            duration = f"for {_format_duration(recovery.at - loss.at)}"
+        else:
+            duration = f"and still had none {_format_duration(self._ended - loss.at)} later"
+        counts = f"{len(loss.running)} of {len(loss.members)} voters running"
+        problem = f"{loss.database} lost quorum at {format_clock(loss.at)}, {duration} ({counts})"
+        return self._add_stops(self._assemble(problem, self._causes.explain_quorum_loss(loss)), since=loss.at)
+
+    def _explain_stop(self, stop: Stop) -> Explanation:
+        if stop.step is None:
+            problem = f"the plan was refused before its first step: {stop.error.seen}"
+            return Explanation(problem, fix=stop.error.todo)
+        cause = self._causes.explain_down_member(stop.at)
+        if cause is None and stop.view is not None:
+            cause = self._causes.explain_pending_pod(stop.view)
+        if cause is None:
+            events = self._causes.list_recent_changes(stop.at, RECENT_CHANGES)
+            cause = Cause(events=tuple(events), remedy=remedies.ESTABLISH_CONDITION)
+        faults = self._causes.list_faults(stop.at)
+        if faults or len(self._trace.stops) > 1:
+            cause = replace(cause, events=(*faults, *cause.events), remedy=remedies.RESUME_AFTER_FAULT)
+        return self._add_stops(self._assemble("", cause), since=stop.at)
+
+    def _explain_end_state(self, problem: str) -> Explanation:
+        faults = self._causes.list_faults(self._ended)
+        setter = find_tag(problem, SetBy)
+        cause = self._causes.explain_down_member(self._ended)
+        if cause is None and setter is not None:
+            cause = self._explain_leftover(setter)
+        if cause is None:
+            events = self._causes.list_recent_changes(self._ended, RECENT_CHANGES)
+            cause = Cause(events=tuple(events), remedy=remedies.BY_PROPERTY.get(find_invariant_id(problem) or ""))
+        prefix = "the plan finished, but left a problem" if self._trace.has_finished else "the run left a problem"
+        return self._assemble(f"{prefix}: {problem}", replace(cause, events=(*faults, *cause.events)))
+
+    def _explain_leftover(self, setter: SetBy) -> Cause:
+        """Return the last change to the part of the end state that is wrong. Without one, a step is missing."""
+        change = self._causes.find_last_change(
+            self._ended, lambda action: action.what == setter.method and setter.target in action.arguments
+        )
+        events = (self._causes.describe(change),) if change is not None else ()
+        return Cause(change, events=events, remedy=remedies.FOR_END_STATE[setter.method])
+
+    def _assemble(self, problem: str, cause: Cause) -> Explanation:
+        step = cause.change.step if cause.change is not None else None
+        other_cause = ""
+        if cause.fault:
+            other_cause = f"an injected fault: {cause.fault}"
+        elif cause.change is not None and step is None:
+            other_cause = cause.change.action.actor
+        fix = ""
+        if cause.remedy is not None:
+            has_steps = self._names_step_classes and cause.remedy.steps
+            fix = f"{cause.remedy.text} (see {cause.remedy.steps})" if has_steps else cause.remedy.text
+        return Explanation(problem, step and step.reference, other_cause, _select_events(cause.events), fix=fix)
+
+    def _add_stops(self, explanation: Explanation, since: float) -> Explanation:
+        """Add the first step that did not finish after the time ``since``, and summarize the later attempts."""
+        stops = [stop for stop in self._trace.stops if stop.at >= since]
+        if self._trace.has_finished or not stops or stops[0].step is None:
+            return explanation
+        results = Counter(map(_describe_rerun, stops[1:]))
+        reruns = tuple(f"{'a rerun' if count == 1 else f'{count} reruns'} {text}" for text, count in results.items())
+        return replace(
+            explanation, stopped_step=stops[0].step.reference, stop_reason=_describe_reason(stops[0]), reruns=reruns
+        )
+
+
+def _describe_reason(stop: Stop) -> str:
+    error = stop.error
+    if isinstance(error.__cause__, WaitTimeout) and stop.step is not None:
+        return error.seen.replace(f" in step: {stop.step.step.title}", "", 1)  # The explanation has the title already.
+    return f"{error.seen} ({error.why})" if error.why else error.seen
+
+
+def _describe_rerun(stop: Stop) -> str:
+    if stop.step is None:
+        return f"did not start: {stop.error.seen}"
+    return f"stopped at {stop.step.reference}: {_describe_reason(stop)}"
+
+
+def _select_events(events: Sequence[Event]) -> tuple[Event, ...]:
+    return tuple(sorted(dict.fromkeys(events), key=lambda event: event[0])[-MAX_EVENTS:])
+
+
+def _format_duration(seconds: float) -> str:
+    return f"{seconds:.0f} s" if seconds >= 1 else "less than 1 s"

@@ -1,0 +1,71 @@
+"""The usual fixes for the mistakes that make a procedure fail."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Remedy(NamedTuple):
+    """A fix, and the step classes with which a Python procedure can apply it."""
+
+    text: str
+    steps: str = ""
+
+
+RESTART_BEFORE_KICK = Remedy(
+    "restart the pods one at a time while all three voters exist, and kick afterwards", "PauseRollout, RollNextPod"
+)
+ADD_VOTER_FIRST = Remedy("two voters cannot tolerate a restart, so add a third voter before any pod restarts")
+ROLL_ONE_POD = Remedy(
+    "pause the rollout before you change the template, and replace each pod only while all other members are running",
+    "SetMinReadySeconds, PauseRollout, RollNextPod",
+)
+DELETE_ONE_POD = Remedy("delete one pod at a time, and only while all other members are running", "AwaitInOrder")
+KICK_WHILE_DOWN = Remedy(
+    "kick only the departing member, and only while all others are running", "AwaitInOrder, Remove"
+)
+SCALE_IN = Remedy(
+    "scale down by one, and only when the departing member's pod is the one that the ReplicaSet deletes first",
+    "ScaleIn",
+)
+DELETE_FILES_LAST = Remedy("delete a node's files only after it has left both databases", "Remove, ClearFiles")
+KEEP_MEMBER_STARTABLE = Remedy("a member needs its label, a replica and its address in NODE_IPS until it is kicked")
+MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
+ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
+RESUME_AFTER_FAULT = Remedy("make sure that a rerun can continue from the state in which the fault left the cluster")
+
+BY_METHOD = {
+    "set_env": ROLL_ONE_POD,
+    "restart_rollout": ROLL_ONE_POD,
+    "resume": ROLL_ONE_POD,
+    "delete_pod": DELETE_ONE_POD,
+    "delete_pods": Remedy("never delete all ovn-central pods together; replace them one at a time", "RollNextPod"),
+    "scale": SCALE_IN,
+    "kick": KICK_WHILE_DOWN,
+    "remove_directory": DELETE_FILES_LAST,
+}
+"""The fix if a change stopped a server that was needed for quorum, by the change's executor method."""
+
+BY_PROPERTY = {
+    "P3": Remedy("kick only the departing member, with one leader and no pending membership change", "Remove"),
+    "P4": Remedy("after a kick, wait until the removal is committed", "Remove instead of Kick"),
+    "P5": DELETE_FILES_LAST,
+    "P6": Remedy("kick a node's old server and set NODE_IPS before a server with new files starts on it"),
+    "P7": Remedy("wait until the new member is a voter in nb and sb before you continue", "AwaitInOrder"),
+    "P10": Remedy("raise NothingToDo if the change is complete, or use only steps that a rerun skips"),
+    "P14": Remedy("keep a copy of the surviving database until every member serves its rows"),
+    "P15": Remedy("remove the member from both databases before you delete its node", "Remove"),
+}
+"""The fix for a violation, by property ID."""
+
+FOR_END_STATE = {
+    "set_env": Remedy("set the address list to the final members, and wait until every pod has it", "SetEnv"),
+    "delete_pods": Remedy("restart the pods after you change their address list", "RestartOutdated, AwaitClients"),
+    "label_node": Remedy("label exactly the final members", "Label, Unlabel"),
+    "scale": Remedy("scale ovn-central to the number of final members", "Scale, ScaleIn"),
+    "pause": Remedy("resume the rollout before the procedure ends", "ResumeRollout"),
+    "patch_rollout": Remedy("restore minReadySeconds before the procedure ends", "SetMinReadySeconds"),
+    "remove_directory": Remedy("delete the old node's files after its pod has stopped", "ClearFiles"),
+    "kick": Remedy("kick the departing member from both databases, and no other member", "Remove"),
+}
+"""The fix for a wrong end state, by the executor method that sets that part of the state."""

@@ -1,0 +1,98 @@
+"""Remember which step made each change to the cluster, and how each attempt ended."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from harness.cluster import ClusterView
+from harness.cluster._explanation import StepReference
+from harness.errors import NothingToDo, OvnswapError
+from harness.invariants import OperatorAction, Violation
+from harness.procedures.steps import Step
+from harness.runner.runner import Progress, ProgressCallback
+
+
+@dataclass(frozen=True, slots=True)
+class StartedStep:
+    """A step with its number in the plan. ``attempt`` is the number of earlier executions of the command."""
+
+    number: int
+    step: Step
+    attempt: int
+
+    @property
+    def reference(self) -> StepReference:
+        origin = self.step.origin
+        if origin is None:
+            return StepReference(self.number, self.step.title)
+        file, _, _ = str(origin).rpartition(":")  # The formatted path is relative to the working directory.
+        return StepReference(self.number, self.step.title, file, origin.line)
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A change to the cluster, and the violations that it caused immediately. ``step`` is None for other actors."""
+
+    action: OperatorAction
+    step: StartedStep | None
+    violations: tuple[Violation, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Stop:
+    """An attempt that ended with ``error``. ``step`` is None if no step had started. ``view`` is the last poll."""
+
+    at: float
+    error: OvnswapError
+    step: StartedStep | None
+    view: ClusterView | None
+
+
+class RunTrace:
+    """The changes and stops of one run, in order.
+
+    Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``has_finished`` is true if the last
+    attempt ran to the end of its plan.
+    """
+
+    def __init__(self, started: float) -> None:
+        self.started = started
+        self.changes: list[Change] = []
+        self.stops: list[Stop] = []
+        self.has_finished = False
+        self._attempt = -1
+        self._step: StartedStep | None = None
+
+    def start_attempt(self, watch: ProgressCallback | None) -> ProgressCallback:
+        """Return the runner's callback for a new attempt. It notes the current step, and then calls ``watch``."""
+        self._attempt += 1
+        self._step = None
+        self.has_finished = False
+
+        def record_progress(progress: Progress) -> None:
+            if progress.kind == "started":
+                self._step = StartedStep(progress.number, progress.step, self._attempt)
+            if watch is not None:
+                watch(progress)
+
+        return record_progress
+
+    def record_change(self, action: OperatorAction, violations: Sequence[Violation]) -> None:
+        self.changes.append(Change(action, self._step if action.is_own else None, tuple(violations)))
+
+    def record_planning_error(self, at: float, error: OvnswapError) -> None:
+        """Record an attempt for which no plan could be built, possibly because the change is complete."""
+        self.start_attempt(None)
+        self.has_finished = isinstance(error, NothingToDo)
+        if not self.has_finished:
+            self.record_stop(at, error, None)
+
+    def record_stop(self, at: float, error: OvnswapError, view: ClusterView | None) -> None:
+        self.stops.append(Stop(at, error, self._step, view))
+        self._step = None
+
+    def record_crash(self, at: float, error: Exception, view: ClusterView | None) -> None:
+        """Record an error that escaped from the runner, such as a bug in a user's step. Ignore any other error."""
+        if self._step is not None and not self.has_finished:
+            self.record_stop(at, OvnswapError(f"{type(error).__name__}: {error}"), view)
