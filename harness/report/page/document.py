@@ -133,8 +133,14 @@ def render(page: Page) -> str:
     style = resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8")
     sections = [RunSection(number, run, tuple(map(_build_panel, run.shown))) for number, run in enumerate(page.runs, 1)]
     failures = [section for section in sections if any(shown.result[1] == "wrong" for shown in section.run.shown)]
+    # Repeat the first explanation at the top, if tables would otherwise push it off the first screen.
+    explanation = None
+    if failures and (page.tables or page.sections):
+        explanation = failures[0].run.shown[0].recording.explanation
     # The stylesheet contains no user input, so it does not need escaping.
-    return _load_template().render(page=page, style=Markup(style), sections=sections, failures=failures)
+    return _load_template().render(
+        page=page, style=Markup(style), sections=sections, failures=failures, explanation=explanation
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -218,8 +218,9 @@ def test_banner_labels_every_result_except_that_of_real_cluster(backend: str, la
     assert ("simulated" in banner.text) == (backend in ("sim", "ovsdb"))
 
 
-def test_report_shows_explanation_as_text_above_timeline() -> None:
+def test_report_shows_explanation_as_text_at_top_and_above_timeline() -> None:
     explanation = Explanation("nb lost quorum", StepReference(2, "kick <i>node-a</i>", "ours.py", 23), fix="kick last")
-    above = Reader(render(page(replace(recording(), explanation=explanation))).partition("<svg")[0])
-    assert str(explanation) in above.text
-    assert not above.named("i")
+    top, _, rest = render(page(replace(recording(), explanation=explanation))).partition("<table")
+    for part in (Reader(top), Reader(rest.partition("<svg")[0])):
+        assert str(explanation) in part.text
+        assert not part.named("i")

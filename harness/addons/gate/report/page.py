@@ -26,6 +26,8 @@ from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
+_OUTCOMES = ("passed", "failed", "exempt", "without effect")
+
 
 def gate_page(results: Sequence[GateResult]) -> Page:
     """Build the HTML report. If a displayed failure has no timeline yet, rerun its shortest case to record one."""
@@ -87,10 +89,11 @@ def _stages_table(results: Sequence[GateResult], first: int) -> Table:
             if stage.failed_runs:
                 failed_rows.add(len(rows))
             is_complete = "yes" if stage.is_complete else "no"
-            rows.append((result.subject.label, f"{stage.name}: {stage.words}", *_count_runs([stage]), is_complete))
+            counts = map(str, _count_runs([stage]))
+            rows.append((result.subject.label, f"{stage.name}: {stage.words}", *counts, is_complete))
         if result.stages:
-            rows.append((result.subject.label, "total", *_count_runs(result.stages), ""))
-    heads = ("subject", "stage", "runs", "passed", "failed", "exempt", "no effect", "complete")
+            rows.append((result.subject.label, "total", *map(str, _count_runs(result.stages)), ""))
+    heads = ("subject", "stage", "runs", *_OUTCOMES, "complete")
     note = ""
     if any(stage.exempt_runs or stage.ineffective_runs for result in results for stage in result.stages):
         note = (
@@ -100,13 +103,13 @@ def _stages_table(results: Sequence[GateResult], first: int) -> Table:
     return Table("Stages", heads[first:], tuple(row[first:] for row in rows), frozenset(failed_rows), note)
 
 
-def _count_runs(stages: Sequence[StageResult]) -> tuple[str, ...]:
+def _count_runs(stages: Sequence[StageResult]) -> tuple[int, ...]:
     """Return the number of runs in ``stages``, and how many of them passed, failed, are exempt and had no effect."""
     total = sum(stage.total_runs for stage in stages)
     failed = sum(stage.failed_runs for stage in stages)
     exempt = sum(stage.exempt_runs for stage in stages)
     ineffective = sum(stage.ineffective_runs for stage in stages)
-    return tuple(map(str, (total, total - failed - exempt - ineffective, failed, exempt, ineffective)))
+    return total, total - failed - exempt - ineffective, failed, exempt, ineffective
 
 
 def _failure_timelines(result: GateResult, failure: FailureMode) -> tuple[DisplayedRecording, ...]:
@@ -134,13 +137,16 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
         yield "plan digest", result.digest
         yield "clusters", str(len(result.variants))
         yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
+        total, *counts = _count_runs(result.stages)
+        outcomes = (f"{count} {name}" for name, count in zip(_OUTCOMES, counts, strict=True) if count)
+        yield "runs", f"{total} ({', '.join(outcomes)})"
         durations = {
             "write stall": result.metrics.stall_seconds,
-            "time without quorum": result.metrics.quorum_loss_seconds,
-            "time without fault tolerance": result.metrics.zero_tolerance_seconds,
+            "no quorum": result.metrics.quorum_loss_seconds,
+            "no fault tolerance": result.metrics.zero_tolerance_seconds,
         }
         for name, seconds in durations.items():
-            yield f"longest {name} (fault-free runs)", f"{max_over_clusters(seconds):.0f} s"
+            yield f"fault-free runs: {name}", f"up to {max_over_clusters(seconds):.0f} s"
     else:
         for result in results:
             yield (
@@ -172,5 +178,7 @@ def _findings_table(results: Sequence[GateResult], first: int) -> Table:
             ]
         )
     error_rows = frozenset(number for number, (_, finding) in enumerate(pairs) if finding.level == ERROR)
-    heads = ("where", "line", "rule", "problem", "fix")
+    # The findings for a procedure without a file have step numbers instead of line numbers.
+    positions = sorted({"line" if result.subject.file else "step" for result, _ in pairs})
+    heads = ("where", " or ".join(positions), "rule", "problem", "fix")
     return Table("Lint findings", heads[first:], tuple(rows), error_rows)

@@ -17,7 +17,7 @@ def test_stage_table_accounts_for_every_run_in_verdict() -> None:
     faults = StageResult("faults", "with one fault", 20, 0, 4, False, 0.0, exempt_runs=2)
     page = gate_page([build_result(fault_free, faults)])
     (table,) = page.tables
-    assert table.heads[1:6] == ("runs", "passed", "failed", "exempt", "no effect")
+    assert table.heads[1:6] == ("runs", "passed", "failed", "exempt", "without effect")
     counts = [[int(cell) for cell in row[1:6]] for row in table.rows]
     assert counts == [[3, 3, 0, 0, 0], [20, 14, 0, 2, 4], [23, 17, 0, 2, 4]]
     assert mentions(page.summary, "17")
