@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from harness.cluster import ClusterView
+from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.steps import Backup
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.durations import format_clock, format_minutes
+from harness.rehearsal.single_run import RunSummary
 from harness.report.page import Table
 from harness.report.page.document import _Section
 from harness.report.plan_markdown import _rollback_lines, _workload_impact_lines
@@ -41,9 +43,12 @@ def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, base
         if min(*forecast.during.values(), *forecast.after.values()) < 0:
             without_quorum.add(index)
     table = Table("Steps of the plan", _HEADINGS, tuple(rows), frozenset(without_quorum), _LEGEND)
-    # The lab may have fewer nodes than the real cluster, so the impact does not give their number.
-    impact = _workload_impact_lines(plan, view, counts_nodes=False)
-    return _Section("Plan", points=tuple(map(clean, (summary, *impact))), tables=(table,))
+    points = [summary]
+    # Other procedures may restart the clients in ways whose impact has not been measured.
+    if plan.procedure == ProcedureName.GUARDED:
+        # The lab may have fewer nodes than the real cluster, so do not give their number.
+        points += _workload_impact_lines(plan, view, counts_nodes=False)
+    return _Section("Plan", points=tuple(map(clean, points)), tables=(table,))
 
 
 def _measure_steps(baseline: Recording | None) -> dict[int, float]:
@@ -57,12 +62,15 @@ def _measure_steps(baseline: Recording | None) -> dict[int, float]:
     }
 
 
-def build_rollback_section(plan: Plan, view: ClusterView) -> _Section:
+def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> _Section:
     """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
     steps = enumerate(zip(compute_safe_points(plan.steps), plan.forecast(view), strict=True), start=1)
     unsafe = [number for number, (is_safe, forecast) in steps if not is_safe or min(forecast.after.values()) < 0]
     exceptions = f" except {_format_ranges(unsafe)}" if unsafe else ""
-    points = [f"The change can be stopped after any step{exceptions}.", *_rollback_lines(plan)]
+    stop = f"The change can be stopped after any step{exceptions}."
+    if fault_free.has_failed:
+        stop = "The plan fails even without faults, so stopping it may not be safe. A rollback requires quorum."
+    points = [stop, *_rollback_lines(plan)]
     if not any(isinstance(step, Backup) for step in plan.steps):
         points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
     points += [

@@ -32,7 +32,7 @@ from harness.report.wording import format_violation
 from harness.util.quoting import clean
 from harness.util.text_files import display_name
 
-_NOT_IN_INPUT = "unknown (not in the input)"
+_UNKNOWN = "unknown"
 
 
 def rehearsal_page(
@@ -58,6 +58,7 @@ def rehearsal_page(
         plan = build_plan(rehearsal.case.wanted, view, lab.files)
     if steps:
         plan = replace(plan, steps=tuple(steps))
+    fault_free = fault_free or single_run.run(rehearsal.case)
     runs = list(_failure_runs(rehearsal, recordings))
     if baseline is not None:
         shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options))
@@ -72,9 +73,9 @@ def rehearsal_page(
         runs=tuple(runs),
         backend=rehearsal.backend,
         sections=(
-            build_results_section(rehearsal, fault_free or single_run.run(rehearsal.case)),
+            build_results_section(rehearsal, fault_free),
             build_plan_section(rehearsal, plan, view, baseline),
-            build_rollback_section(plan, view),
+            build_rollback_section(plan, view, fault_free),
             build_risks_section(rehearsal, plan),
             build_faults_section(rehearsal),
         ),
@@ -93,7 +94,7 @@ def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -
     spec, files = rehearsal.case.spec, rehearsal.options.cluster_files
     if files:
         yield "cluster", clean(f"a copy of the cluster in {', '.join(map(display_name, files))}")
-        yield "collected", _NOT_IN_INPUT if origin.collected_at is None else _format_date(origin.collected_at)
+        yield "collected", _UNKNOWN if origin.collected_at is None else _format_date(origin.collected_at)
     else:
         yield "cluster", "an example cluster (pass a cluster file to rehearse on a copy of your cluster)"
     yield "rehearsed", _format_date(datetime.now(UTC))
@@ -101,7 +102,7 @@ def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -
     # A lab invents the IDs that its input lacks. They must not be presented as those of the real cluster.
     cluster_ids = ClusterFingerprint.from_view(view).clusters if spec.files else dict(spec.clusters)
     for database in DATABASES if files else ():
-        yield f"{database} cluster ID", cluster_ids.get(database.value, _NOT_IN_INPUT)
+        yield f"{database} cluster ID", cluster_ids.get(database.value, _UNKNOWN)
     members = list(zip(spec.node_names(), spec.addresses(), strict=True))[: spec.members]
     yield "members before the change", clean(", ".join(f"{name} ({address})" for name, address in members))
     problems = [f"{node} is down" for node in spec.down] + [f"{fault} on {node}" for fault, node in spec.begin]

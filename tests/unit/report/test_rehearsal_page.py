@@ -110,10 +110,11 @@ def test_results_put_fault_free_times_next_to_worst_cases(page: Page) -> None:
     assert sum(parts) == total == len(RUNS)
 
 
-def test_results_report_failure_of_fault_free_run() -> None:
+def test_page_reports_failure_of_fault_free_run_and_promises_no_safe_stop(page: Page) -> None:
     broken = replace(FAULT_FREE, verdict=Verdict.STUCK, reasons=("L1: sb has no leader",))
-    (point,) = build_page(fault_free=broken).sections[0].points
-    assert mentions(point, "stuck", "sb has no leader")
+    failed = build_page(fault_free=broken)
+    assert mentions(failed.sections[0].points[0], "stuck", "sb has no leader")
+    assert ["can be stopped" in section_text(shown, "Rollback") for shown in (page, failed)] == [True, False]
 
 
 def test_results_have_no_worst_case_without_runs() -> None:
