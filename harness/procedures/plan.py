@@ -15,6 +15,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
+from harness.procedures._roll_arguments import complete_roll_steps
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import (
     AwaitVoter,
@@ -96,6 +97,10 @@ class Plan:
     """For a plan read from a runbook, the steps that it had when it was exported, or None if they are not recorded."""
     lab: Versions | None = None
     """The component versions of the lab that the plan was created for, if it was not created for a real cluster."""
+
+    def __post_init__(self) -> None:
+        if isinstance(self.steps, tuple | list):  # Do not consume a generator that a user's procedure has passed.
+            object.__setattr__(self, "steps", complete_roll_steps(self.steps, self.old, self.new))
 
     @property
     def refusals(self) -> tuple[Check, ...]:
