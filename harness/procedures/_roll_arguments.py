@@ -4,14 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from harness.cluster import CENTRAL
 from harness.procedures.steps import KeepPodForLast, Label, RollNextPod, Scale, SetEnv, Step
 from harness.procedures.steps.base import set_origin
 
-if TYPE_CHECKING:
-    from harness.procedures.plan import Target
+
+class Target(Protocol):
+    """The old or the new node of a plan."""
+
+    @property
+    def node(self) -> str: ...
+
+    @property
+    def address(self) -> str: ...
 
 
 def complete_roll_steps(steps: Sequence[Step], old: Target | None, new: Target | None) -> Sequence[Step]:
