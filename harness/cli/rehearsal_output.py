@@ -40,6 +40,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data as data
+from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_live import RehearsalLive
 from harness.report.rehearsal_plan import step_lines
 from harness.report.rehearsal_text import (
@@ -87,7 +88,7 @@ class RehearseOptions(OptionGroup):
         return bool(self.hits or self.calm or self.tape_text)
 
 
-def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
+def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin = UNKNOWN_ORIGIN) -> ExitCode:
     """Run the rehearsal, print the result, write the report and return the exit code.
 
     Invalid options raise :class:`BadInput` before the first run. If a signal or the time budget stops the rehearsal
@@ -106,7 +107,7 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
         "points"
     )
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
-    baseline = single_run.run_recorded(request.case)[1] if options.report is not None else None
+    fault_free, baseline = single_run.run_recorded(request.case) if options.report is not None else (None, None)
     with stop_on_signals() as stop:
         with dask_cluster.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in estimate_lines(replace(request, pool=pool), cases):
@@ -130,7 +131,7 @@ def run(request: RehearsalRequest, options: RehearseOptions) -> ExitCode:
                 "note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7"
             )
         try:
-            _write_reports(rehearsal, options.report, baseline)
+            _write_reports(rehearsal, options.report, fault_free, baseline, origin)
         except BadInput as error:
             # The rehearsal passed, but its receipt was not saved. Fail, so that a script that needs the file stops.
             if code is ExitCode.OK:
@@ -211,7 +212,13 @@ def check_nodes(saved_plan: Plan, case: Case) -> None:
 # -- Report files --
 
 
-def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Recording | None) -> None:
+def _write_reports(
+    rehearsal: Rehearsal,
+    directory: Path | None,
+    fault_free: single_run.RunSummary | None,
+    baseline: Recording | None,
+    origin: LabOrigin,
+) -> None:
     """Write report.txt, report.html and receipt.json to ``directory``, if one is given.
 
     The receipt is the rehearsal's result in the form that ``apply --require-rehearsal`` verifies. It is written last,
@@ -240,7 +247,8 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Recor
         write_atomically(
             directory / "report.txt", "\n".join([*rehearsal_lines(rehearsal), "", *step_lines(rehearsal, steps)]) + "\n"
         )
-        write_atomically(directory / "report.html", render(rehearsal_page(rehearsal, recordings, steps, baseline)))
+        page = rehearsal_page(rehearsal, recordings, steps, baseline, fault_free=fault_free, origin=origin)
+        write_atomically(directory / "report.html", render(page))
         write_atomically(directory / "receipt.json", data.dump(fields) + "\n")
     except OSError as error:
         raise BadInput(f"cannot write to {directory}: {error.strerror}", todo="choose another directory") from None

@@ -349,6 +349,7 @@ class StageRunner:
             digest=digest,
             findings=(),
             variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
+            tested_variant_count=len({shape for _, shape, _ in runs}),
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
             failures=tuple(group_failures(counted)),

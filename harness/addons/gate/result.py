@@ -167,6 +167,8 @@ class GateResult:
     """The number of failed runs that had a different verdict when they were repeated in a new lab."""
     exposures: tuple[ClusterExposure, ...] = ()
     """The steps of a plan during which a single failure costs quorum, for each cluster size that has such steps."""
+    tested_variant_count: int = 0
+    """The number of clusters that had at least one run. A small budget may not reach all ``variants``."""
 
     @property
     def coverage_level(self) -> str:

@@ -19,7 +19,7 @@ from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
-from harness.cli.inputs.lab_spec import build_lab_spec
+from harness.cli.inputs.lab_spec import _build_lab, build_lab_spec
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
@@ -57,6 +57,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
+from harness.report._lab_origin import LabOrigin
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.util.signals import block_signals
 
@@ -259,7 +260,8 @@ def _rehearse(
     )
     with block_signals():
         executors.import_backend(source.backend)
-    spec, is_inferred = adapt_lab_to_request(change, build_lab_spec(context, source)), None
+    lab = _build_lab(context, source)
+    spec, is_inferred = adapt_lab_to_request(change, lab.spec), None
     if runbook is not None:
         from harness.cli.inputs.runbooks import select_procedure_and_lab
 
@@ -309,7 +311,7 @@ def _rehearse(
         started_at=context.meta.get(START_TIME_KEY, time.monotonic()),
     )
     try:
-        context.exit(rehearsing.run(request, options))
+        context.exit(rehearsing.run(request, options, LabOrigin(lab.collected_at, lab.assumptions)))
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
         raise

@@ -116,7 +116,7 @@ def format_job_summary(
     results: Sequence[GateResult], max_size: int = SUMMARY_LIMIT, programs: Sequence[str] = ()
 ) -> str:
     """Return the job summary as Markdown of at most ``max_size`` bytes. ``programs`` holds report lines to append."""
-    lines = ["## ovnswap gate", ""]
+    lines = ["## ovnswap gate" + " (simulated)" * any(result.runs for result in results), ""]
     lines += ["| subject | verdict | runs | pass rate | write stall | fault tolerance | quorum |"]
     lines += ["|---|---|---|---|---|---|---|"]
     for result in results:

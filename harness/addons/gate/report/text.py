@@ -86,7 +86,10 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if not result.stages:
         return
     stop_reason = f"; {result.incomplete_reason}" if result.incomplete_reason else ""
-    yield f"tested: {count_noun(result.runs, 'run')} on {count_noun(len(result.variants), 'cluster')}{stop_reason}"
+    tested = f"{count_noun(result.runs, 'run')} on {count_noun(result.tested_variant_count, 'cluster')}"
+    if ineffective := sum(stage.ineffective_runs for stage in result.stages):
+        tested += f", and {ineffective} more in which the fault had no effect"
+    yield f"tested: {tested}{stop_reason}"
     if not details:
         return
     yield "the file was run without conversion to a plan" if result.way else f"plan: {result.digest}"
