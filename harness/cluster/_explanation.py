@@ -40,7 +40,7 @@ class Explanation:
         events: The few events that connect the cause with the problem, as (time, description) pairs.
         stopped_step: The first step that did not finish, or None.
         stop_reason: The reason why that step did not finish.
-        reruns: One description for each distinct result of the later attempts.
+        reruns: One description for each step at which later attempts stopped.
         fix: The usual remedy, or "".
     """
 
@@ -60,12 +60,13 @@ class Explanation:
 
     def lines(self) -> list[str]:
         """Return the explanation as lines of text, without control characters."""
-        stop = f"{self.stopped_step} did not finish: {self.stop_reason}" if self.stopped_step is not None else ""
+        stop = f"{self.stopped_step}, did not finish: {self.stop_reason}" if self.stopped_step is not None else ""
         lines = [self.problem or stop]
         if cause := self.causing_step or self.other_cause:
             lines.append(f"caused by {cause}")
         lines = [clean(line) for line in lines]
-        lines += [f"  {format_clock(at)}  {clean(description)}" for at, description in self.events]
+        width = max((len(format_clock(at)) for at, _ in self.events), default=0)
+        lines += [f"  {format_clock(at):>{width}}  {clean(description)}" for at, description in self.events]
         if self.problem and stop:
             lines.append(f"then {clean(stop)}")
         lines += [f"then {clean(rerun)}" for rerun in self.reruns]

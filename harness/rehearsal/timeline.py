@@ -43,6 +43,8 @@ class Timeline:
 
     def log_event(self, at: float, words: str, kind: MarkKind = MarkKind.RUN) -> None:
         self.events.append((at, words))
+        if kind is MarkKind.HANDS and self._observer.trace is not None:
+            self._observer.trace.interference.append((at, words))
         if self._recorder is not None:
             self._recorder.record_event(at, kind, words)
 

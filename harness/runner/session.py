@@ -208,19 +208,23 @@ class ObservedExecutor(ExecutorWrapper):
         violations = monitor.violations[earlier_violations:]
         self.acts += 1
         text: str | None = None
+        was_rejected = False
         try:
             result = action.apply_to(self.inner)
             text = result.text if isinstance(result, Reply) and result.ok else ""
+            was_rejected = isinstance(result, Reply) and not result.ok
         # For a kick, StepFailed means that it was never sent, because the run lost its lock. A kick whose response was
         # lost raises Inconclusive instead.
         except StepFailed:
             text = "" if action.method_name == "kick" else None
+            was_rejected = True
             raise
         finally:  # The mutation may have been applied even if the run ends here or the operator dies.
             earlier_violations = len(monitor.violations)
             monitor.record_response(act, text)
-            if self.observer.trace is not None:
-                self.observer.trace.record_change(act, [*violations, *monitor.violations[earlier_violations:]])
+            violations += monitor.violations[earlier_violations:]
+            if self.observer.trace is not None and (violations or not was_rejected):
+                self.observer.trace.record_change(act, violations)
         return result
 
     def sleep(self, seconds: float) -> None:

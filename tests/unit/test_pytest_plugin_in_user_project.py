@@ -109,3 +109,37 @@ def test_summary_shows_worst_values_for_each_procedure_and_condition() -> None:
     assert [line.split()[-4:-1] for line in sim[1:3]] == [["2", "0", "2.5"], ["1", "-1", "40.0"]]
     assert ovsdb[1].split()[-4:-1] == ["1", "0", "9.0"]
     assert excused[0].startswith("documented remove: P2 in 2 runs")
+
+
+@pytest.mark.slow
+def test_failed_scenario_is_explained_and_gets_timeline(project: pytest.Pytester) -> None:
+    project.makepyfile(
+        test_ours="""
+        from dataclasses import replace
+        from harness import procedures, scenario
+        from harness.procedures import steps
+
+        MISTAKE = steps.Scale("ovn-central", 1), steps.Sleep(9), steps.AwaitInOrder()
+
+        def run(ovn, **changes):
+            cluster = scenario.cluster(ovn, members=3)
+            plan = procedures.guarded.remove(cluster.view(), scenario.target(cluster, "leads-neither"))
+            scenario.swap(cluster, replace(plan, **changes))
+
+        def test_fails(ovn):
+            run(ovn, procedure="", steps=MISTAKE)
+
+        def test_passes(ovn):
+            run(ovn)
+        """
+    )
+    result = project.runpytest_subprocess("--ovn-report", "out")
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.re_match_lines(
+        [r"E +\w\w lost quorum", r"E +caused by step 1, .*\(test_ours.py:5\)", "custom remove"]
+    )
+    result.stdout.no_re_match_line(r".*harness/.*\.py:\d+")
+    (page,) = (project.path / "out").glob("*.html")
+    result.stdout.fnmatch_lines([f"timeline: out/{page.name}"])
+    assert "test_ours.py:5" in page.read_text()
+    assert "<svg" in page.read_text()

@@ -19,6 +19,7 @@ from harness.addons.gate._baseline import (
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._first_round import split_first_round
+from harness.addons.gate._step_locations import add_step_locations
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
@@ -119,7 +120,7 @@ def gate_plan(
     counted = []
     for failure in _name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)
-        counted.append(replace(explained, line=_find_cause_line(subject, explained)))
+        counted.append(add_step_locations(subject, replace(explained, line=_find_cause_line(subject, explained))))
     counted[: settings.max_real_replays] = [
         replay_on_real_servers(worst, settings, worst.shortest_run.case)
         for worst in counted[: settings.max_real_replays]

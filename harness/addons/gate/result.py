@@ -62,7 +62,7 @@ class FailureMode:
     It is set only for a release whose leader checker can delete a database, and only if all failed runs used it.
     """
     file: str = ""
-    """The file that ``line`` refers to if it is another script that the runbook calls, or "" for the runbook itself."""
+    """The file that ``line`` refers to, such as a called script or a Python module, or "" for the runbook itself."""
     simulated_recording: Recording | None = None
     """The timeline of the shortest simulated run, or None if it has not been recorded.
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster._pod_stops import PodStop, StopReason, read_pod_stops
 from harness.cluster._quorum import QuorumSample
-from harness.cluster.faults import CLEARING_FAULTS
+from harness.cluster.faults import CLEARING_FAULTS, FaultKind
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
 from harness.invariants.procedure import kicked_host
@@ -22,6 +22,7 @@ Event = tuple[float, str]
 REPORTING_DELAY = 1.0
 """The seconds on the executor's clock by which the kubelet may notice an exit after the servers have stopped."""
 
+_HARMLESS_FAULTS = (*CLEARING_FAULTS, FaultKind.KEEP_COPY)
 _TEMPLATE_METHODS = ("set_env", "restart_rollout")
 _STOP_DESCRIPTIONS = {
     StopReason.ROLLOUT: "the ReplicaSet deleted the pod on {node} for the rollout",
@@ -35,10 +36,11 @@ _STOP_DESCRIPTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The ``change`` or the ``fault`` that caused a problem, and the events in between. Both may be unknown."""
+    """The ``change``, ``fault`` or ``omission`` that caused a problem, if it is known, and the events in between."""
 
     change: Change | None = None
     fault: str = ""
+    omission: str = ""
     events: tuple[Event, ...] = ()
     remedy: Remedy | None = None
 
@@ -51,13 +53,14 @@ class CauseFinder:
     ) -> None:
         self._changes = trace.changes
         self._started = trace.started
+        self._interference = trace.interference
         self._samples = samples
         self._pod_stops = read_pod_stops(lab)
         views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
         self._names = {node.address: node.name for known in views if known is not None for node in known.nodes}
         fired = lab.fired() if Capability.FAULTS in lab.capabilities else ()
         self._faults = [
-            (at, fault) for at, fault, had_effect in fired if had_effect and fault.kind not in CLEARING_FAULTS
+            (at, fault) for at, fault, had_effect in fired if had_effect and fault.kind not in _HARMLESS_FAULTS
         ]
 
     # -- Queries --
@@ -68,12 +71,14 @@ class CauseFinder:
 
     def list_faults(self, until: float) -> list[Event]:
         """Return the faults that were injected during the run, up to the time ``until``."""
-        return [(at, f"injected fault: {fault}") for at, fault in self._faults if self._started <= at <= until]
+        events = [(at, f"injected fault: {fault}") for at, fault in self._faults]
+        return [event for event in (*events, *self._interference) if self._started <= event[0] <= until]
 
     def list_recent_changes(self, until: float, count: int) -> list[Event]:
         """Return the last ``count`` changes that affect the servers, their nodes or their files."""
         relevant = [change for change in self._changes if change.action.at <= until and _is_disruptive(change.action)]
-        return [self.describe(change) for change in relevant[-count:]]
+        latest = {str(change.action): change for change in relevant}  # Show a repeated change only once.
+        return [self.describe(change) for change in relevant if latest[str(change.action)] is change][-count:]
 
     def describe(self, change: Change) -> Event:
         action = change.action
@@ -168,8 +173,18 @@ class CauseFinder:
             for host in sorted(set(history[-1].members) - history[-1].running) if history else ():
                 cause = self._explain_stop(history, host)
                 still_down = until, f"the {database} member on {self._name(host)} was still not running"
-                return replace(cause, events=(*cause.events, still_down), remedy=remedies.KEEP_MEMBER_STARTABLE)
+                cause = replace(cause, events=(*cause.events, still_down), remedy=remedies.KEEP_MEMBER_STARTABLE)
+                return self._add_start_obstacle(cause, self._name(host), until)
         return None
+
+    def _add_start_obstacle(self, cause: Cause, node: str, until: float) -> Cause:
+        """Return why the member on ``node`` could not start again, if that is known. Otherwise, return ``cause``."""
+        if cause.change is not None and cause.change.action.what == "kick":
+            return replace(cause, remedy=remedies.KICK_FROM_BOTH)
+        label = self.find_last_change(until, lambda act: act.what == "label_node" and act.arguments[0] == node)
+        if label is None or label.action.arguments[2] is not None or cause.fault:
+            return cause
+        return replace(cause, change=label, events=(self.describe(label), *cause.events))
 
     def _explain_stop(self, history: Sequence[QuorumSample], host: str) -> Cause:
         """Return why the member on ``host`` is not running at the end of ``history``."""
@@ -225,17 +240,19 @@ class CauseFinder:
     # -- Pods that cannot start --
 
     def explain_pending_pod(self, view: ClusterView) -> Cause | None:
-        """Return why ``view`` has an ovn-central pod without a node, or None if it has no such pod."""
+        """Return why ``view`` has an ovn-central pod without a node, or None if it has no such pod.
+
+        No step is named as the cause, because either the labels or the replica count may be the mistake.
+        """
         central = view.workload(CENTRAL)
         if central is None or not any(pod.active and pod.node is None for pod in view.pods_of(CENTRAL)):
             return None
-        change = self.find_last_change(
-            view.at, lambda act: _is_central(act, "scale") or act.what in ("label_node", "cordon")
-        )
+        scale = self.find_last_change(view.at, lambda act: _is_central(act, "scale"))
+        label = self.find_last_change(view.at, lambda act: act.what in ("label_node", "cordon"))
         counts = f"{count_noun(central.replicas, 'replica')}, {count_noun(len(view.labelled()), 'labeled node')}"
-        events = [self.describe(change)] if change is not None else []
+        events = [self.describe(change) for change in (scale, label) if change is not None]
         events.append((view.at, f"the scheduler had no node for a pod of {CENTRAL} ({counts})"))
-        return Cause(change, events=tuple(events), remedy=remedies.MATCH_REPLICAS)
+        return Cause(events=tuple(events), remedy=remedies.MATCH_REPLICAS)
 
 
 def _find_last_uptime(history: Iterable[QuorumSample], host: str) -> tuple[float, float | None]:

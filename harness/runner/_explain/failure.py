@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -25,6 +24,9 @@ RECENT_CHANGES = 3
 """The number of changes that are listed if the cause of a problem is unknown."""
 PREDICTION_SECONDS = 30.0
 """The seconds on the executor's clock within which a quorum loss counts as the one that property P1 predicted."""
+
+_TEMPORARY_CHANGES = ("pause", "patch_rollout")
+"""The executor methods whose changes are correct in themselves, but must be undone before the plan ends."""
 
 
 class FailureExplainer:
@@ -106,7 +108,7 @@ class FailureExplainer:
             events = self._causes.list_recent_changes(stop.at, RECENT_CHANGES)
             cause = Cause(events=tuple(events), remedy=remedies.ESTABLISH_CONDITION)
         faults = self._causes.list_faults(stop.at)
-        if faults or len(self._trace.stops) > 1:
+        if faults:
             cause = replace(cause, events=(*faults, *cause.events), remedy=remedies.RESUME_AFTER_FAULT)
         return self._add_stops(self._assemble("", cause), since=stop.at)
 
@@ -123,18 +125,25 @@ class FailureExplainer:
         return self._assemble(f"{prefix}: {problem}", replace(cause, events=(*faults, *cause.events)))
 
     def _explain_leftover(self, setter: SetBy) -> Cause:
-        """Return the last change to the part of the end state that is wrong. Without one, a step is missing."""
+        """Return the last change to the part of the end state that is wrong, or else the step that is missing."""
         change = self._causes.find_last_change(
             self._ended, lambda action: action.what == setter.method and setter.target in action.arguments
         )
         events = (self._causes.describe(change),) if change is not None else ()
-        return Cause(change, events=events, remedy=remedies.FOR_END_STATE[setter.method])
+        remedy = remedies.FOR_END_STATE[setter.method]
+        if change is None or setter.method in _TEMPORARY_CHANGES:
+            return Cause(
+                omission=remedies.OMISSIONS[setter.method].format(target=setter.target), events=events, remedy=remedy
+            )
+        return Cause(change, events=events, remedy=remedy)
 
     def _assemble(self, problem: str, cause: Cause) -> Explanation:
         step = cause.change.step if cause.change is not None else None
         other_cause = ""
         if cause.fault:
             other_cause = f"an injected fault: {cause.fault}"
+        elif cause.omission:
+            other_cause = f"an omission: {cause.omission}"
         elif cause.change is not None and step is None:
             other_cause = cause.change.action.actor
         fix = ""
@@ -148,8 +157,10 @@ class FailureExplainer:
         stops = [stop for stop in self._trace.stops if stop.at >= since]
         if self._trace.has_finished or not stops or stops[0].step is None:
             return explanation
-        results = Counter(map(_describe_rerun, stops[1:]))
-        reruns = tuple(f"{'a rerun' if count == 1 else f'{count} reruns'} {text}" for text, count in results.items())
+        by_step: dict[str, list[Stop]] = {}
+        for stop in stops[1:]:
+            by_step.setdefault(stop.step.step.title if stop.step is not None else "", []).append(stop)
+        reruns = tuple(map(_describe_reruns, by_step.values()))
         return replace(
             explanation, stopped_step=stops[0].step.reference, stop_reason=_describe_reason(stops[0]), reruns=reruns
         )
@@ -162,10 +173,12 @@ def _describe_reason(stop: Stop) -> str:
     return f"{error.seen} ({error.why})" if error.why else error.seen
 
 
-def _describe_rerun(stop: Stop) -> str:
-    if stop.step is None:
-        return f"did not start: {stop.error.seen}"
-    return f"stopped at {stop.step.reference}: {_describe_reason(stop)}"
+def _describe_reruns(stops: Sequence[Stop]) -> str:
+    """Describe the attempts that stopped at the same step, with the reason of the last one."""
+    subject, last = "a rerun" if len(stops) == 1 else f"{len(stops)} reruns", stops[-1]
+    if last.step is None:
+        return f"{subject} did not start: {last.error.seen}"
+    return f"{subject} stopped at {last.step.reference}: {_describe_reason(last)}"
 
 
 def _select_events(events: Sequence[Event]) -> tuple[Event, ...]:

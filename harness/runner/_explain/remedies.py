@@ -30,6 +30,7 @@ SCALE_IN = Remedy(
 )
 DELETE_FILES_LAST = Remedy("delete a node's files only after it has left both databases", "Remove, ClearFiles")
 KEEP_MEMBER_STARTABLE = Remedy("a member needs its label, a replica and its address in NODE_IPS until it is kicked")
+KICK_FROM_BOTH = Remedy("a kick ends the pod's other server too, so kick the member from nb and sb in a row", "Remove")
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
 RESUME_AFTER_FAULT = Remedy("make sure that a rerun can continue from the state in which the fault left the cluster")
@@ -69,3 +70,15 @@ FOR_END_STATE = {
     "kick": Remedy("kick the departing member from both databases, and no other member", "Remove"),
 }
 """The fix for a wrong end state, by the executor method that sets that part of the state."""
+
+OMISSIONS = {
+    "set_env": "no step set the address list of {target}",
+    "delete_pods": "no step restarted all {target} pods after their address list changed",
+    "label_node": "no step changed the label of {target}",
+    "scale": "no step scaled {target}",
+    "pause": "no step resumed the rollout of {target} after it was paused",
+    "patch_rollout": "no step restored minReadySeconds of {target}",
+    "remove_directory": "no step deleted the files on {target}",
+    "kick": "no step kicked the member from {target}",
+}
+"""The description of a missing step, with the same keys as :data:`FOR_END_STATE`."""

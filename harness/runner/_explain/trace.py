@@ -52,7 +52,8 @@ class Stop:
 class RunTrace:
     """The changes and stops of one run, in order.
 
-    Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``has_finished`` is true if the last
+    Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``interference`` has the time and
+    description of each injected fault that affects the operator instead of a node. ``has_finished`` is true if the last
     attempt ran to the end of its plan.
     """
 
@@ -60,6 +61,7 @@ class RunTrace:
         self.started = started
         self.changes: list[Change] = []
         self.stops: list[Stop] = []
+        self.interference: list[tuple[float, str]] = []
         self.has_finished = False
         self._attempt = -1
         self._step: StartedStep | None = None

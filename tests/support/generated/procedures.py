@@ -47,7 +47,7 @@ def _build(seed, verb, view, nodes, options):
     for _ in range(choices.choice((1, 1, 2, 3))):
         # Positions are fractions, because the plan is shorter on a cluster where part of the change is done.
         kind, source, target = choices.choice(("delete", "move", "insert", "pause")), choices.random(), choices.random()
-        extra, pause = _choose_step(choices, view), steps.Sleep(choices.choice(PAUSES))
+        extra, pause = choose_step(choices, view), steps.Sleep(choices.choice(PAUSES))
         if kind in ("delete", "move") and edited:
             extra = edited.pop(int(source * len(edited)))
         if kind != "delete":
@@ -55,7 +55,7 @@ def _build(seed, verb, view, nodes, options):
     return replace(plan, steps=tuple(edited))
 
 
-def _choose_step(choices, view):
+def choose_step(choices, view):
     """Return a step that an operator might add. Many of them are harmless at some points and harmful at others."""
     node, database = view.nodes[int(choices.random() * len(view.nodes))], choices.choice(DATABASES)
     return choices.choice(

@@ -26,7 +26,7 @@ from harness.addons.gate.report.text import (
 from harness.addons.gate.result import GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.cluster.event_tags import Outage
-from harness.report.rehearsal_text import event_log_lines
+from harness.report.rehearsal_text import event_log_lines, explanation_lines
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 from harness.util.tagged_text import has_tag, keep_tags
@@ -35,7 +35,7 @@ SUMMARY_LIMIT = 1024 * 1024
 """The maximum size of a step summary, in bytes."""
 TRUNCATION_NOTE = "\n\n(Truncated, because GitHub limits a step summary to 1 MiB. See the full report for the rest.)\n"
 ANNOTATION_EVENT_LINES = 3
-"""The number of event log lines in an annotation."""
+"""The number of event log lines in the annotation of a failure that has no explanation."""
 MAX_MESSAGE_LENGTH = 4000
 """The number of characters that GitHub shows in an annotation. The job summary has the full text."""
 
@@ -52,7 +52,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             events = [keep_tags(line.strip(), line) for line in event_log_lines(failure.shortest_run)][:-1]
             first = next((at for at, line in enumerate(events) if has_tag(line, *Outage)), len(events) - 1)
             more = len(result.failures) - 1
-            lines = [format_failure_headline(failure), *events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]]
+            excerpt = events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]
+            lines = [format_failure_headline(failure), *(explanation_lines(failure.shortest_run) or excerpt)]
             lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
             lines += [
                 f"replay: {format_replay_command(result, failure.shortest_run.case)}",
@@ -87,7 +88,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
 def _finding_annotation(result: GateResult, finding: LintFinding) -> str:
     level = "error" if finding in result.errors else "warning" if finding.level in (ERROR, WARNING) else "notice"
     message = f"{finding.seen} ({finding.why}) -> {finding.fix} (see {finding.fact})"
-    return _annotation(level, result, finding.line, finding.rule, message, finding.file)
+    return _annotation(level, result, finding.line, finding.rule, message, finding.file if result.subject.file else "")
 
 
 def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) -> str:
@@ -97,9 +98,8 @@ def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) 
 
 
 def _annotation(level: str, result: GateResult, line: int, title: str, message: str, file: str = "") -> str:
-    where = (
-        [f"file={_escape_property(file or result.subject.file)}", f"line={max(line, 1)}"] if result.subject.file else []
-    )
+    file = file or result.subject.file
+    where = [f"file={_escape_property(file)}", f"line={max(line, 1)}"] if file else []
     properties = ",".join([*where, f"title={_escape_property(f'ovnswap gate: {title}')}"])
     return f"::{level} {properties}::{_escape_message(message)}"
 
@@ -168,7 +168,13 @@ def _format_section(result: GateResult) -> Iterator[str]:
             f"On {failure.variant.description}:",
         )
         yield from (
-            *_code_block([*event_log_lines(failure.shortest_run), *format_real_replay(failure)]),
+            *_code_block(
+                [
+                    *explanation_lines(failure.shortest_run),
+                    *event_log_lines(failure.shortest_run),
+                    *format_real_replay(failure),
+                ]
+            ),
             "",
             "</details>",
         )

@@ -247,6 +247,13 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     assert "no quorum" in html
 
 
+def test_explanation_locates_step_in_runbook(caught: GateResult) -> None:
+    step = caught.failures[0].shortest_run.explanation.step
+    assert step.file == "change.md"
+    assert any(word in UPSTREAM.splitlines()[step.line - 1] for word in ("kubectl", "ovs-appctl"))
+    assert f"(change.md:{step.line})" in "\n".join(format_annotations([caught]))
+
+
 @pytest.mark.parametrize("max_bytes", [40, 300, 2000, 5000])
 def test_job_summary_respects_size_limit(caught: GateResult, max_bytes: int) -> None:
     text = format_job_summary([caught] * 20, max_bytes)
