@@ -195,7 +195,7 @@ class CauseFinder:
         faults = [(at, fault) for at, fault in self._faults if node in fault.nodes and since <= at <= stopped_at]
         stop = self._find_pod_stop(node, since, stopped_at)
         is_consequence = stop is None or stop.reason in (StopReason.EXITED, StopReason.LIVENESS)
-        stop_events = _describe_stop(stop) if stop is not None else [(stopped_at, f"the server on {node} stopped")]
+        stop_events = describe_pod_stop(stop) if stop is not None else [(stopped_at, f"the server on {node} stopped")]
         if faults and (is_consequence or (stop is not None and faults[-1][0] > stop.at)):
             at, fault = faults[-1]
             return Cause(fault=str(fault), events=((at, f"injected fault: {fault}"), *stop_events))
@@ -268,7 +268,7 @@ def _find_last_uptime(history: Iterable[QuorumSample], host: str) -> tuple[float
     return since, stopped_at
 
 
-def _describe_stop(stop: PodStop) -> list[Event]:
+def describe_pod_stop(stop: PodStop) -> list[Event]:
     if stop.reason is StopReason.REQUEST:  # The change that deleted the pod is already an event.
         return []
     return [(stop.at, _STOP_DESCRIPTIONS[stop.reason].format(node=stop.node))]

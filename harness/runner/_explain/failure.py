@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from harness.cluster import Database
 from harness.cluster._explanation import Explanation, format_clock
 from harness.cluster._quorum import QuorumSample
 from harness.cluster.problem_tags import SetBy
@@ -88,13 +89,9 @@ class FailureExplainer:
 
     def _explain_quorum_loss(self, loss: QuorumSample) -> Explanation:
         later = [sample for sample in self._samples[self._samples.index(loss) :] if sample.database is loss.database]
-        recovery = next((sample for sample in later if sample.margin >= 0), None)
-        if recovery is not None:
-            duration = f"for {_format_duration(recovery.at - loss.at)}"
-        else:
-            duration = f"and still had none {_format_duration(self._ended - loss.at)} later"
+        recovered_at = next((sample.at for sample in later if sample.margin >= 0), None)
         counts = f"{len(loss.running)} of {len(loss.members)} voters running"
-        problem = f"{loss.database} lost quorum at {format_clock(loss.at)}, {duration} ({counts})"
+        problem = f"{describe_quorum_loss(loss.database, loss.at, recovered_at, self._ended)} ({counts})"
         return self._add_stops(self._assemble(problem, self._causes.explain_quorum_loss(loss)), since=loss.at)
 
     def _explain_stop(self, stop: Stop) -> Explanation:
@@ -150,7 +147,7 @@ class FailureExplainer:
         if cause.remedy is not None:
             has_steps = self._names_step_classes and cause.remedy.steps
             fix = f"{cause.remedy.text} (see {cause.remedy.steps})" if has_steps else cause.remedy.text
-        return Explanation(problem, step and step.reference, other_cause, _select_events(cause.events), fix=fix)
+        return Explanation(problem, step and step.reference, other_cause, select_events(cause.events), fix=fix)
 
     def _add_stops(self, explanation: Explanation, since: float) -> Explanation:
         """Add the first step that did not finish after the time ``since``, and summarize the later attempts."""
@@ -164,6 +161,14 @@ class FailureExplainer:
         return replace(
             explanation, stopped_step=stops[0].step.reference, stop_reason=_describe_reason(stops[0]), reruns=reruns
         )
+
+
+def describe_quorum_loss(database: Database, at: float, recovered_at: float | None, ended: float) -> str:
+    """Describe the start and duration of a quorum loss. ``recovered_at`` is None if it lasted until ``ended``."""
+    start = f"{database} lost quorum at {format_clock(at)}"
+    if recovered_at is None:
+        return f"{start}, and still had none {_format_duration(ended - at)} later"
+    return f"{start}, for {_format_duration(recovered_at - at)}"
 
 
 def _describe_reason(stop: Stop) -> str:
@@ -181,7 +186,8 @@ def _describe_reruns(stops: Sequence[Stop]) -> str:
     return f"{subject} stopped at {last.step.reference}: {_describe_reason(last)}"
 
 
-def _select_events(events: Sequence[Event]) -> tuple[Event, ...]:
+def select_events(events: Sequence[Event]) -> tuple[Event, ...]:
+    """Return the latest of ``events`` in chronological order, without duplicates."""
     return tuple(sorted(dict.fromkeys(events), key=lambda event: event[0])[-MAX_EVENTS:])
 
 

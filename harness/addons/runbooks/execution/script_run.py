@@ -39,6 +39,7 @@ from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster._pod_stops import PodStop
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
@@ -139,6 +140,8 @@ class ScriptRun:
     """Whether nb or sb has no quorum without the nodes that were lost permanently."""
     periods: tuple[Period, ...] = ()
     """The fault tolerance over time, from the first change until the script ended."""
+    pod_stops: tuple[PodStop, ...] = ()
+    """The deletions and restarts of ovn-central pods, with Kubernetes' reasons."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -592,6 +595,7 @@ class _RunSupervisor:
             mistake=self._recovery.mistake,
             needs_lost_node=needs_lost_node,
             periods=periods,
+            pod_stops=self._cluster.pod_stops(),
         )
 
 

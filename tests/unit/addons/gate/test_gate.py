@@ -247,11 +247,14 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     assert "no quorum" in html
 
 
-def test_explanation_locates_step_in_runbook(caught: GateResult) -> None:
-    step = caught.failures[0].shortest_run.explanation.step
-    assert step.file == "change.md"
-    assert any(word in UPSTREAM.splitlines()[step.line - 1] for word in ("kubectl", "ovs-appctl"))
-    assert f"(change.md:{step.line})" in "\n".join(format_annotations([caught]))
+def test_gate_explains_quorum_loss_of_script_with_its_lines() -> None:
+    (subject,) = subjects_from_file(SCRIPT.encode(), "change.sh", sizes=(3,))
+    result = gate_runbook(subject, SINGLE_RUN)
+    explanation = result.failures[0].shortest_run.explanation
+    assert any(description.startswith("line 11: ") for _, description in explanation.events)
+    assert "ReplicaSet" in explanation.events[-1][1]
+    assert explanation.fix.startswith("scale down")
+    assert explanation.problem in "\n".join(format_annotations([result]))
 
 
 @pytest.mark.parametrize("max_bytes", [40, 300, 2000, 5000])

@@ -114,6 +114,9 @@ def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> No
     assert failure.simulated_recording is not None
     stopped_at = next(step.number for step in failure.simulated_recording.steps if step.outcome == "failed")
     assert stopped_at > 1
+    step = failure.shortest_run.explanation.stopped_step
+    assert (step.number, step.file) == (stopped_at, "plan.md")
+    assert 0 < step.line <= document.count("\n")
     assert f"step {stopped_at} " in failure.shortest_run.reasons[0]
     messages = "".join([cause, symptom.partition("replay: ")[0], *others])
     assert "10.0.0.2" in failure.shortest_run.reasons[0]
