@@ -19,11 +19,12 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
-from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.errors import BadInput, ExitCode, OvnswapError, StepFailed
 from harness.procedures import steps
 from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
-from harness.procedures.steps.base import set_origin
+from harness.procedures.steps._arguments import InvalidStepArgument
+from harness.procedures.steps.base import require_database_directory, set_origin
 
 if TYPE_CHECKING:
     from harness.procedures.membership import PlanOptions
@@ -137,6 +138,9 @@ class PythonProcedure:
                 result = self.load()(*arguments)
         except OvnswapError:
             raise
+        except InvalidStepArgument as error:
+            seen = f"{self}: {error.seen}{self._describe_location(error)}"
+            raise ProcedureError(seen, todo=error.todo) from error
         except (Exception, SystemExit) as error:
             todo = "fix the function; ovnswap --debug shows the traceback"
             raise ProcedureError(f"{self} raised {self._describe_exception(error)}", todo=todo) from error
@@ -153,17 +157,22 @@ class PythonProcedure:
             yield
         except Exception as error:
             why = error.seen if isinstance(error, OvnswapError) else self._describe_exception(error)
-            raise ProcedureError(f"{self} returned an invalid plan", why=why, todo=HOW_TO_PAGE) from error
+            todo = f"{error.todo}; {HOW_TO_PAGE}" if isinstance(error, StepFailed) else HOW_TO_PAGE
+            raise ProcedureError(f"{self} returned an invalid plan", why=why, todo=todo) from error
 
     def _describe_exception(self, error: BaseException) -> str:
         """Format an exception as one line, with the innermost location in the user's code."""
         text = " ".join(f"{type(error).__name__}: {error}".split()).removesuffix(":")[:300]
+        return text + self._describe_location(error)
+
+    def _describe_location(self, error: BaseException) -> str:
+        """Return `` at FILE:LINE`` for the innermost frame of ``error`` in the user's code, or "" if there is none."""
         for frame in reversed(traceback.extract_tb(error.__traceback__)):
             path = Path(frame.filename)
             is_library = path.is_relative_to(_OUR_PACKAGE) or "site-packages" in path.parts
             if path.is_relative_to(self.directory) and not is_library:
-                return f"{text} at {path.relative_to(self.directory)}:{frame.lineno}"
-        return text
+                return f" at {path.relative_to(self.directory)}:{frame.lineno}"
+        return ""
 
 
 @contextmanager
@@ -197,6 +206,7 @@ def _normalize(plan: Plan, view: ClusterView) -> Plan:
     loaded = load(json.dumps(plan.as_dict()), "the result")
     for number, (step, original) in enumerate(zip(loaded.steps, plan.steps, strict=True), 1):
         set_origin(step, original.origin)
+        require_database_directory(step, view)
         if not (step.title and step.commands(view) is not None):
             raise BadInput(f"step {number} cannot be displayed")
     return replace(loaded, bound=None, lab=None)

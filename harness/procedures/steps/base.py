@@ -9,13 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from enum import Enum
+from pathlib import Path
 from typing import Any, ClassVar
 
-from harness.cluster import ClusterView, Database, NodeFiles
+from harness.cluster import ClusterView, Database, Fact, NodeFiles
 from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
+from harness.procedures.steps._arguments import normalize_arguments
 from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.util.quoting import word
 
@@ -127,6 +129,7 @@ class Step:
 
     def __post_init__(self) -> None:
         if (origin := find_origin()) is not None:
+            normalize_arguments(self)
             set_origin(self, origin)
 
     @property
@@ -248,6 +251,30 @@ class Removal(Step):
 def set_origin(step: Step, origin: StepOrigin | None) -> None:
     """Record the line that created ``step``, or the step that it is a copy of."""
     object.__setattr__(step, "_origin", origin)
+
+
+def require_database_directory(step: Step, view: ClusterView) -> None:
+    """Raise :class:`StepFailed` if the user's code gave ``step`` a directory that does not hold the databases.
+
+    An executor only accesses the database directory, so the step would not do what its command shows. Saved plans are
+    exempt, because they contain the default directory if their input did not show the real one.
+    """
+    directory = getattr(step, "directory", view.directory)
+    if step.origin is not None and view.knows(Fact.DIRECTORY) and Path(directory) != Path(view.directory):
+        seen = f"{step.title}: the directory is {directory}, but the databases are in {view.directory}"
+        raise StepFailed(seen, why="the command would not reach the database files", todo="use view.directory")
+
+
+def require_node_arguments(step: Step, view: ClusterView) -> None:
+    """Raise :class:`StepFailed` if the user's code gave ``step`` an address or directory that its node does not have.
+
+    Call this in an action that passes only the node's name to the executor, although the commands use these arguments.
+    """
+    require_database_directory(step, view)
+    node, address = view.node(getattr(step, "node", "")), getattr(step, "address", None)
+    if step.origin is not None and node is not None and address is not None and host_of(address) != node.address:
+        seen = f"{step.title}: the address is {address}, but {node.name} has {node.address}"
+        raise StepFailed(seen, why="the step would check one host and change another", todo="use the node's address")
 
 
 def optional_field(default: Any) -> Any:

@@ -16,7 +16,7 @@ from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import kubectl_ko
-from harness.procedures.steps.base import PlanPhase, Problem, Removal, ResourceAccess, Step
+from harness.procedures.steps.base import PlanPhase, Problem, Removal, ResourceAccess, Step, require_node_arguments
 from harness.procedures.steps.command_lines import placeholder, run_via_plugin
 from harness.procedures.steps.projection import with_central_pods, with_label, with_scheduled_pods, with_workload
 from harness.util.quoting import format_assignment, word
@@ -421,6 +421,7 @@ class RemoveDirectory(Step):
     writes = ("files {0.node}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         return executor.remove_directory(self.node)
 
 
@@ -442,6 +443,7 @@ class CheckDirectory(Step):
     writes = ("files {0.node}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         names = executor.files(self.node).names or ()
         if any(database.file in names for database in Database):
             return executor.remove_directory(self.node)

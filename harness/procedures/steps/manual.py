@@ -17,7 +17,7 @@ from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Removal, Step
+from harness.procedures.steps.base import Removal, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
@@ -183,6 +183,7 @@ class RemoveFile(Step):
     on_node = True
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         return executor.remove_directory(self.node, (self.file,))
 
 
@@ -261,6 +262,7 @@ class ConvertFile(Step):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         return require_node_commands(executor).convert_file(self.database, self.node)
 
 
@@ -276,6 +278,7 @@ class UseConverted(ConvertFile):
         return (f"mv {' '.join(str(word(name)) for name in names)}  # on {clean(self.node)}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         return require_node_commands(executor).use_converted(self.database, self.node)
 
 

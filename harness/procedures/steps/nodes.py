@@ -13,7 +13,7 @@ from harness.cluster.placement import is_reserved
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step
+from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
@@ -88,6 +88,8 @@ class ClearFiles(Step):
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
+
         def read_files() -> NodeFiles | None:
             return files if (files := executor.files(self.node)).names is not None else None
 

@@ -22,7 +22,7 @@ from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import Refused, StepFailed
 from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field
+from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.documented import DeletePods
 from harness.procedures.steps.nodes import is_node_ready
@@ -87,6 +87,7 @@ class CheckCopy(Step):
         return (_convert_on_node(view, self.node, self.directory, "echo the copy loads completely", file),)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         reply = check_conversion(executor, self.database, self.node, self.source)
         todo = "fix this error and rerun this command, or select another copy with --copy"
         if not self.source and self.node in dict(view.statuses(self.database)):
@@ -218,6 +219,7 @@ class FoundCluster(Step):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         reply = executor.found_cluster(self.database, self.node, self.source)
         why = f"the copy is unchanged, and {CENTRAL} is stopped"
         return self.accepted(reply, "fix this error, then rerun this command", why)

@@ -24,7 +24,7 @@ from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field
+from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
 from harness.procedures.steps.leadership import check_restart_keeps_quorum, find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.manual import wait_for_pod_deletion
@@ -166,6 +166,7 @@ class AwaitReturn(Step):
         return all(find_healthy_server(view, Database(name), self.address) is not None for name in self.databases)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         with suppress(WaitTimeout):
             executor.wait(lambda: self.satisfied(executor.view()), RECOVERY_TIMEOUT, f"{self.node} to recover")
             return Reply(0, "the servers have recovered")
@@ -335,6 +336,7 @@ class SetAside(Step):
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
         if not self.given_up:
             refuse_last_copy(executor, view, self.node, (self.database,))
         allowed = self._find_allowed_leaders(view)

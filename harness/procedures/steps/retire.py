@@ -15,7 +15,7 @@ from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import lookup_arguments
 from harness.executor import Capability, Executor, NodeCommands, Reply
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Goal, Problem, Step
+from harness.procedures.steps.base import Goal, Problem, Step, require_node_arguments
 from harness.procedures.steps.manual import DeleteNode, Drain, require_node_commands
 from harness.procedures.steps.nodes import find_possible_memberships, is_node_ready
 from harness.util.quoting import clean, word
@@ -97,6 +97,7 @@ class StopMachine(Goal):
         return _check_not_member(view, self.address)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        require_node_arguments(self, view)
         if (lab := _get_lab_commands(executor)) is not None:
             lab.stop_machine(self.node)
 

@@ -339,12 +339,14 @@ def _find_next_victim(view: ClusterView) -> Pod | None:
 class RollNextPod(Step):
     """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
 
+    A procedure usually passes only ``number`` and ``total``. Its plan derives ``last``, ``newcomer`` and ``leaver``.
+
     Attributes:
         number: The number of pods that use the new template after this step.
         total: The total number of ovn-central pods.
         last: The name of the old node, if its pod must be deleted after all others.
         newcomer: The address that joins Raft in this step, if any.
-        leaver: The address of the old node, if any.
+        leaver: The address of the old node, if this step replaces its pod.
         apart: The addresses of the old and the new node, which must not lead one database each.
         accept_stall: Whether a member may restart even if that loses quorum temporarily.
     """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from functools import partialmethod
+from functools import partial, partialmethod
 
 import pytest
 
@@ -25,6 +25,7 @@ from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.cluster_descriptions import AT, NAMES, abbreviate_addresses, build_cluster
 from tests.support.golden import check
 from tests.support.paths import TRANSCRIPTS_DIR
+from tests.support.unchecked_steps import build_unchecked_step
 
 # -- steps: ``STEP(FIELDS).METHOD | CLUSTER => CLUSTER => ...`` --------------------------------------------------------
 
@@ -88,7 +89,7 @@ class ScriptedExecutor:
 
 def evaluate_step(written, method, scenes):
     names = {
-        **STEP_CLASSES_BY_NAME,
+        **{name: partial(build_unchecked_step, cls) for name, cls in STEP_CLASSES_BY_NAME.items()},
         **{name: name for name in NAMES},
         **{db.value: db for db in DATABASES},
         "central": CENTRAL,

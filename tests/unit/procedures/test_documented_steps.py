@@ -244,6 +244,6 @@ def test_documented_steps_forecast_their_effect_on_failure_tolerance() -> None:
 
 
 def test_kick_steps_are_not_safe_points() -> None:
-    assert not Kick(Database.NB, "x").safe_point
-    assert not ConfirmKicked(Database.NB, "x").safe_point
+    assert not Kick(Database.NB, "10.0.0.9").safe_point
+    assert not ConfirmKicked(Database.NB, "10.0.0.9").safe_point
     assert Scale("ovn-central", 2).safe_point

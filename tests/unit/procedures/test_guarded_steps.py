@@ -186,8 +186,8 @@ def test_remove_commands_use_leaders_pod_and_full_id() -> None:
 
 
 def test_safe_point_follows_sb_kick_but_not_nb_kick() -> None:
-    assert not Remove(NB, "x").safe_point
-    assert Remove(SB, "x").safe_point
+    assert not Remove(NB, "10.0.0.9").safe_point
+    assert Remove(SB, "10.0.0.9").safe_point
 
 
 # -- backups and waits -------------------------------------------------------------------------------------------------

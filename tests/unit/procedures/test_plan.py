@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import typing
 from dataclasses import fields, replace
+from functools import partial
 
 import pytest
 from hypothesis import given
@@ -22,6 +23,7 @@ from harness.procedures.steps import Backup, Label, MoveMonitor, Remove, Scale, 
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report.plan_commands import rollback_commands
 from tests.support.messages import mentions
+from tests.support.unchecked_steps import build_unchecked_step
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)
@@ -43,7 +45,9 @@ VALUES: dict[object, st.SearchStrategy[object]] = {
 def any_step() -> st.SearchStrategy[Step]:
     def of(cls: type[Step]) -> st.SearchStrategy[Step]:
         hints = typing.get_type_hints(cls)
-        return st.builds(cls, **{field.name: VALUES[hints[field.name]] for field in fields(cls)})
+        return st.builds(
+            partial(build_unchecked_step, cls), **{field.name: VALUES[hints[field.name]] for field in fields(cls)}
+        )
 
     return st.sampled_from(BUILTIN_STEPS).flatmap(of)
 

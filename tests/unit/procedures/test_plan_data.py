@@ -37,7 +37,7 @@ def plan_of(*plan_steps, **more):
         ("3", ("1", ""), ""),
         ("3, dead abc", ("", ""), ""),
         ("3, founded nb c 4", ("", ""), ""),
-        ("3", ("1", "2"), r"\b1\b.*\b2\b"),
+        ("3", ("10.0.0.1", "10.0.0.2"), r"\b1\b.*\b2\b"),
         ("3, dead bc, founded sb a 4", ("", ""), "sb.*0c1d0c1d-a.*d4bd37a4"),
         ("3, kicked nb c, joined nb c", ("", ""), r"nb.*tcp:\[10\.0\.0\.3\]:6643.*d64b"),
     ],
@@ -130,7 +130,7 @@ def test_no_safe_point_between_stopping_servers_and_first_voter():
     ("plan_request", "expected"),
     [
         (
-            PlanRequest.from_plan(plan_of(steps.RestoreBackup(SB, "file", ""), verb="restore")),
+            PlanRequest.from_plan(plan_of(steps.RestoreBackup(SB, "file", "digest"), verb="restore")),
             "restore file --database sb",
         ),
         (PlanRequest.from_plan(plan_of(steps.RestartOutdated("ovs-ovn", 4))), "remove c --ovs-batch-size 4"),
@@ -185,7 +185,7 @@ def test_step_mutation_disables_only_targeted_check(kind, step, cluster, blocked
     assert (mutant.blocked(view) is not None, mutant.pending(view) is not None) == (blocked, waits)
 
 
-SET_NODE_IPS = steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", ("1", "2", "3"))
+SET_NODE_IPS = steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", ("10.0.0.1", "10.0.0.2", "10.0.0.3"))
 
 
 @pytest.mark.parametrize(
@@ -193,8 +193,8 @@ SET_NODE_IPS = steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", ("1", "2", "3"))
     [
         ("other-database", KICK, [replace(KICK, database=SB)]),
         ("other-node", steps.DeletePod("c", AT["c"]), [steps.DeletePod("a", AT["a"])]),
-        ("reversed", SET_NODE_IPS, [replace(SET_NODE_IPS, addresses=("3", "2", "1"))]),
-        ("one-address-less", SET_NODE_IPS, [replace(SET_NODE_IPS, addresses=("1", "2"))]),
+        ("reversed", SET_NODE_IPS, [replace(SET_NODE_IPS, addresses=("10.0.0.3", "10.0.0.2", "10.0.0.1"))]),
+        ("one-address-less", SET_NODE_IPS, [replace(SET_NODE_IPS, addresses=("10.0.0.1", "10.0.0.2"))]),
         ("at-once", steps.RestartOutdated("ovs-ovn"), [steps.DeletePods("ovs")]),
         (
             "at-once",
@@ -210,7 +210,7 @@ def test_mutation_produces_expected_steps(kind, step, becomes):
 
 def test_mutations_are_listed_per_step_with_unique_names():
     plan = plan_of(steps.Backup(NB), steps.Backup(NB), SET_NODE_IPS)
-    backup, lists = "Backup(nb)", "SetEnv(Deployment, ovn-central, NODE_IPS, 1,2,3)"
+    backup, lists = "Backup(nb)", "SetEnv(Deployment, ovn-central, NODE_IPS, 10.0.0.1,10.0.0.2,10.0.0.3)"
     assert [*mutations.list_mutations(plan, HEALTHY_VIEW)] == [
         *(f"{kind} {backup}{more}" for more in ("", "#2") for kind in ("drop", "other-database", "later")),
         *(f"{kind} {lists}" for kind in ("drop", "twice", "unchecked", "reversed", "one-address-less")),

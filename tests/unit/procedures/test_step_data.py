@@ -27,8 +27,8 @@ READ_ONLY, INDEPENDENT = "both steps are read-only", "neither writes what the ot
     ("first", "second", "why"),
     [
         (steps.ListPods(), steps.ShowStatus(NB), READ_ONLY),
-        (steps.ConfirmJoined(NB, "x"), steps.Sleep(1), READ_ONLY),
-        (steps.ConfirmJoined(NB, "x"), steps.ConfirmKicked(NB, "x"), ""),
+        (steps.ConfirmJoined(NB, "10.0.0.9"), steps.Sleep(1), READ_ONLY),
+        (steps.ConfirmJoined(NB, "10.0.0.9"), steps.ConfirmKicked(NB, "10.0.0.9"), ""),
         (steps.Unlabel("a", "role"), steps.Unlabel("b", "role"), INDEPENDENT),
         (steps.Unlabel("a", "role"), steps.Label("a", "role", ""), ""),
         (steps.Unlabel("a", "role"), steps.Scale(CENTRAL, 2), ""),

@@ -28,6 +28,7 @@ from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
 from harness.report.plan_text import plan_lines
 from tests.support.diagnosis_cases import POSITIVE_CASES
+from tests.support.unchecked_steps import build_unchecked_step
 from tests.support.views import healthy, names_of
 
 PAYLOADS = {
@@ -62,7 +63,7 @@ def with_payload(value: Any, payload: str) -> Any:
         )
     if is_dataclass(value) and not isinstance(value, type):
         changes = {item.name: with_payload(getattr(value, item.name), payload) for item in fields(value) if item.init}
-        return replace(value, **changes)
+        return build_unchecked_step(type(value), **changes) if isinstance(value, Step) else replace(value, **changes)
     return value
 
 
@@ -81,7 +82,9 @@ def every_step(payload: str) -> tuple[Step, ...]:
         for cls in STEP_CLASSES_BY_NAME.values()
         if cls.__module__.startswith("harness.") and cls.__name__ != "KickSilent"
     ]
-    return tuple(cls(**{field.name: samples[str(field.type)] for field in fields(cls)}) for cls in own)
+    return tuple(
+        build_unchecked_step(cls, **{field.name: samples[str(field.type)] for field in fields(cls)}) for cls in own
+    )
 
 
 def plans(payload: str) -> list[tuple[Plan, ClusterView]]:
@@ -99,7 +102,9 @@ def plans(payload: str) -> list[tuple[Plan, ClusterView]]:
         (with_payload(plan, payload), view)
         for plan in (guarded.replace(clean, leaver, spare), documented.remove(clean, leaver))
     ]
-    copied = replace(everything, steps=tuple(Backup(Database.NB, node.name) for node in view.nodes[:3]))
+    copied = replace(
+        everything, steps=tuple(build_unchecked_step(Backup, Database.NB, node.name) for node in view.nodes[:3])
+    )
     return [*pairs, (copied, view), (everything, replace(view, unknown=frozenset(Fact)))]
 
 

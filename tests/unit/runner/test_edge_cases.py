@@ -72,11 +72,11 @@ def test_roll_command_waits_for_replacement_of_unscheduled_pod():
 def test_schema_conversion_advice_reads_schema_from_ready_pod(ready, pod, monkeypatch):
     def read(path):
         columns = {"a": 1, "b": 1} if path.name == "old" else {}
-        return SimpleNamespace(digest="", installation_id="", schema_version="7.0.0", columns=columns)
+        return SimpleNamespace(digest="digest", installation_id="", schema_version="7.0.0", columns=columns)
 
     monkeypatch.setattr(recover, "read_backup", read)
     with pytest.raises(Refused, match=rf"\ba and 1 more\b.* kube-system {pod} -c"):
-        run_step(steps.CompareBackup(NB, "old", ""), healthy(1).put_pod(POD[A], ready=ready))
+        run_step(steps.CompareBackup(NB, "old", "digest"), healthy(1).put_pod(POD[A], ready=ready))
 
 
 # -- preconditions and completion --------------------------------------------------------------------------------------

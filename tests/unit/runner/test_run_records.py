@@ -87,7 +87,7 @@ def test_error_for_single_refusal_does_not_mention_further_refusals():
 
 
 def test_kick_with_empty_response_counts_as_kick():
-    kicks = [StepOutcome(1, steps.Remove(NB, "x"), "done", 0, 0, reply) for reply in ("", "already removed")]
+    kicks = [StepOutcome(1, steps.Remove(NB, "10.0.0.9"), "done", 0, 0, reply) for reply in ("", "already removed")]
     assert RunResult(plan_of(), tuple(kicks), 0, 0).kicks == 1
 
 
