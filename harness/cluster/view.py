@@ -432,9 +432,22 @@ class Remark(NamedTuple):
 class ClusterView:
     """The state of a cluster at one point in time: its nodes, pods and workloads, and the status of each server.
 
-    ``at`` is seconds on the executor's clock. ``reports`` has one item for each database and queried node. ``unknown``
-    lists the facts that the source did not provide. The corresponding fields hold defaults, which may not be true of
-    the cluster.
+    Attributes:
+        at: The time of the view, in seconds on the executor's clock.
+        namespace: The namespace of ovn-central.
+        label: The (key, value) pair of the label by which ovn-central selects nodes.
+        directory: The database directory on the nodes.
+        nodes: The Kubernetes nodes, including those that do not run ovn-central.
+        pods: The pods of ``workloads``.
+        workloads: ovn-central, kube-ovn-monitor, and the clients, which are the workloads that set OVN_DB_IPS.
+        reports: The response of each queried server, for each database.
+        versions: The releases of Kubernetes, Kube-OVN and OVS.
+        unknown: The facts that the input did not provide. Their fields hold defaults, which may be wrong.
+        remarks: The lines of pasted input that are unknown or that may have changed the cluster.
+        backups: The backups that recorded runs have created, newest first.
+        logs: The ovn-central logs that were read, to explain why no server responds.
+        from_input: Whether the view was built from pasted output or a cluster file, so that the user can add more.
+        symptoms: The problems that logs and read-only commands have reported.
     """
 
     at: float
@@ -449,13 +462,9 @@ class ClusterView:
     unknown: frozenset[Fact] = frozenset()
     remarks: tuple[Remark, ...] = ()
     backups: tuple[DatabaseCopy, ...] = ()
-    """The backups that recorded runs have created, newest first."""
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)
-    """The ovn-central logs that were read, to explain why no server responds."""
     from_input: bool = field(default=False, repr=False, compare=False)
-    """Whether the view was built from pasted output or a cluster file, so that the user can add more output."""
     symptoms: tuple[Symptom, ...] = ()
-    """The problems that logs and read-only commands have reported."""
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
@@ -471,6 +480,7 @@ class ClusterView:
         return fact not in self.unknown
 
     def node(self, name: str) -> Node | None:
+        """Return the node with this name, or None if it has no Node object."""
         if not self._nodes_by_name:
             self._nodes_by_name.update({node.name: node for node in reversed(self.nodes)})
         return self._nodes_by_name.get(name)
@@ -491,6 +501,7 @@ class ClusterView:
         return tuple(node for node in self.nodes if node.labels.get(key) == value)
 
     def workload(self, name: str) -> Workload | None:
+        """Return the workload with this name, such as ``ovn-central`` or ``ovs-ovn``, or None."""
         return next((workload for workload in self.workloads if workload.name == name), None)
 
     @property
@@ -500,6 +511,7 @@ class ClusterView:
         return split_list(central.env.get("NODE_IPS", "")) if central is not None else ()
 
     def pods_of(self, app: str) -> tuple[Pod, ...]:
+        """Return the pods whose ``app`` label has this value, including terminating and Failed pods."""
         return tuple(pod for pod in self.pods if pod.app == app)
 
     def central_pod(self, node: str) -> Pod | None:
@@ -508,6 +520,7 @@ class ClusterView:
         return min(here, key=lambda pod: pod.terminating, default=None)
 
     def report(self, database: Database, node: str) -> Report | None:
+        """Return the response of the server of ``database`` on ``node``, or None if it was not queried."""
         return next((r for r in self.reports if r.database is database and r.node == node), None)
 
     def statuses(self, database: Database) -> Iterator[tuple[str, MemberStatus]]:

@@ -13,6 +13,7 @@ import pytest
 from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
+from tests.support import api_reference
 from tests.support.golden import REWRITE
 from tests.support.paths import ROOT
 
@@ -69,6 +70,10 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/runbook-formats.md", "commands"): format_commands,
     ("docs/reference/properties.md", "table"): format_properties,
     ("docs/explanation/plan-order.md", "orders"): format_orders,
+    ("docs/reference/steps.md", "arguments"): api_reference.format_argument_forms,
+    ("docs/reference/steps.md", "steps"): api_reference.format_steps,
+    ("docs/reference/cluster-view.md", "classes"): api_reference.format_cluster_view,
+    ("docs/reference/cluster-view.md", "health"): api_reference.format_health_functions,
 }
 
 
