@@ -147,7 +147,8 @@ class FailureExplainer:
         if cause.remedy is not None:
             has_steps = self._names_step_classes and cause.remedy.steps
             fix = f"{cause.remedy.text} (see {cause.remedy.steps})" if has_steps else cause.remedy.text
-        return Explanation(problem, step and step.reference, other_cause, select_events(cause.events), fix=fix)
+        reference = step.reference if step is not None else None
+        return Explanation(problem, reference, other_cause, select_events(cause.events), fix=fix)
 
     def _add_stops(self, explanation: Explanation, since: float) -> Explanation:
         """Add the first step that did not finish after the time ``since``, and summarize the later attempts."""
