@@ -20,6 +20,7 @@ from harness.procedures.steps import Step, recover
 from harness.procedures.steps._arguments import ARGUMENT_FORMS
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.messages import mentions
+from tests.support.paths import ROOT
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import DIRECTORY, LABEL, A, B, C, D, healthy
 
@@ -137,7 +138,7 @@ def remove_with_other_directory(view: ClusterView, name: str) -> Plan:
     ],
 )
 def test_python_procedure_with_invalid_argument_is_broken(function, data):
-    procedure = PythonProcedure(__name__, function, str(Path(__file__).parent))
+    procedure = PythonProcedure(__name__, function, str(ROOT))
 
     with pytest.raises(ProcedureError) as caught:
         procedure.call("remove", healthy(3).view(), (C,), guarded.PlanOptions())
