@@ -2,7 +2,10 @@
 
 In a ``console`` block, a line that starts with ``$`` is a command, and the lines below it are its output. A line with
 only ``...`` matches any number of lines, and ``...`` within a line matches any text. A command must exit with code 0
-unless ``$ echo $?`` follows it. A code block that follows "Save this as `NAME`:" is written to that file.
+unless ``$ echo $?`` follows it. A code block that follows "Save this as `NAME`:" is written to that file before
+the commands below it run.
+
+To record the tutorial's output again, run ``OVN_REWRITE=1 pytest tests/unit/project/test_doc_examples.py -k tutorial``.
 """
 
 from __future__ import annotations
@@ -13,20 +16,37 @@ import shlex
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from tests.support.golden import REWRITE
 from tests.support.paths import ROOT
 
 README = ROOT / "README.md"
 QUICKSTART = ROOT / "docs" / "quickstart.md"
+TUTORIAL = ROOT / "docs" / "tutorial.md"
 CONSOLE_BLOCK = re.compile(r"(?ms)^```console\n(.*?)^```")
 SAVED_FILE = re.compile(r"(?ms)Save\s+this\s+as\s+`([^`]+)`:\n\n```\w*\n(.*?)^```")
 PAGES = [
     page for page in (README, *sorted((ROOT / "docs").rglob("*.md"))) if CONSOLE_BLOCK.search(page.read_text("utf-8"))
 ]
+
+MASKS = (
+    (r"(?m) +$", ""),
+    # These parts differ between runs. The examples that Hypothesis generates depend on constants in the source code.
+    (r"(?m)^(\d+ (?:passed|failed).* in ).*$", r"\1..."),
+    (r"(?<= object at )0x\w+", "..."),
+    (r"(?m)^(\w+ remove .* )[\d.]+ s$", lambda match: f"{match[1].rstrip()} ..."),
+    (r"(?ms)\A.*?^(?=verdict: )", "...\n"),  # The gate's progress.
+    # These parts are long: pytest's traceback, the event log of a failed rehearsal, and the events before a fault.
+    (r"(?ms)\A.*?^(?=E  )", "...\n"),
+    (r"(?ms)\A.*?^(?= +outcome: (?!done))", "...\n"),
+    (r"(?ms)\A.*?^(?= +[\d.]+ s  operator: )", "...\n"),
+)
+"""The patterns that are replaced when the tutorial's output is recorded, with their replacements."""
 
 
 @dataclass
@@ -80,6 +100,44 @@ def run_command(arguments: list[str], directory: Path, state: Path) -> subproces
     )
 
 
+def run_examples(
+    text: str, directory: Path, scratch: Path
+) -> Iterator[tuple[Example, subprocess.CompletedProcess[str]]]:
+    """Save a page's files and run its commands in the order of the page, starting in ``directory``."""
+    blocks = [*SAVED_FILE.finditer(text), *CONSOLE_BLOCK.finditer(text)]
+    for block in sorted(blocks, key=lambda match: match.start()):
+        if block.re is SAVED_FILE:
+            name, content = block.groups()
+            assert directory.is_relative_to(scratch), "an example must not write to the repository"
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (directory / name).write_text(content, encoding="utf-8")
+            continue
+        for example in parse_examples(block[0]):
+            arguments = shlex.split(example.command)
+            if arguments[0] == "cd":
+                directory /= arguments[1]
+            else:
+                yield example, run_command(arguments, directory, scratch / "state")
+
+
+def mask_output(output: str) -> str:
+    """Return a command's output as the tutorial shows it."""
+    for pattern, replacement in MASKS:
+        output = re.sub(pattern, replacement, output)
+    return output
+
+
+def record_outputs(text: str, outputs: list[str]) -> str:
+    """Return the page ``text`` with ``outputs`` below its commands, in order."""
+    remaining = iter(outputs)
+    command_with_output = re.compile(r"(?m)^(\$ (?!cd |echo \$\?)(?:.*\\\n)*.*\n)(?:(?!\$ |```).*\n)*")
+
+    def record_block(block: re.Match[str]) -> str:
+        return command_with_output.sub(lambda match: match[1] + mask_output(next(remaining)), block[0])
+
+    return CONSOLE_BLOCK.sub(record_block, text)
+
+
 @pytest.mark.parametrize(
     ("expected", "actual", "is_match"),
     [
@@ -101,11 +159,23 @@ def test_parse_examples_assigns_exit_code_to_previous_command() -> None:
     assert parse_examples(text) == [Example("first", "out\n", 3), Example("second", "")]
 
 
-@pytest.mark.parametrize("page", [README, QUICKSTART], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [README, QUICKSTART, TUTORIAL], ids=lambda page: page.name)
 def test_entry_pages_have_examples_and_no_unused_python_block(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert len(parse_examples(text)) >= 3
     assert set(re.findall(r"(?ms)^```python\n(.*?)^```", text)) <= {content for _, content in SAVED_FILE.findall(text)}
+
+
+def test_run_examples_uses_latest_version_of_saved_file(tmp_path: Path) -> None:
+    stage = "Save this as `a/b.txt`:\n\n```\n{}\n```\n\n```console\n$ cat a/b.txt\n```\n\n"
+    results = run_examples(stage.format("first") + stage.format("second"), tmp_path, tmp_path)
+    assert [result.stdout for _, result in results] == ["first\n", "second\n"]
+
+
+def test_record_outputs_replaces_each_output_and_masks_durations() -> None:
+    page = "```console\n$ run\n{}$ echo $?\n1\n```\ntext\n```console\n$ cd a\n$ run\n{}```\n"
+    recorded = record_outputs(page.format("old\n", "old\n"), ["1 failed in 0.52s\n", "\n$1 \\n  \n"])
+    assert recorded == page.format("1 failed in ...\n", "\n$1 \\n\n")
 
 
 @pytest.mark.slow
@@ -113,17 +183,15 @@ def test_entry_pages_have_examples_and_no_unused_python_block(page: Path) -> Non
 def test_console_examples_print_documented_output(page: Path, tmp_path: Path) -> None:
     text = page.read_text(encoding="utf-8")
     directory = ROOT if page == README else tmp_path  # The README's examples run in a clone.
-    for name, content in SAVED_FILE.findall(text):
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(content, encoding="utf-8")
-    for example in parse_examples(text):
-        arguments = shlex.split(example.command)
-        if arguments[0] == "cd":
-            directory /= arguments[1]
-            continue
-        result = run_command(arguments, directory, tmp_path / "state")
-        assert matches_output(example.output, result.stdout), f"$ {example.command}\n{result.stdout}"
-        assert result.returncode == example.exit_code, example.command
+    is_recorded = REWRITE and page == TUTORIAL
+    outputs = []
+    for example, result in run_examples(text, directory, tmp_path):
+        report = f"$ {example.command}\n{result.stdout}"
+        assert is_recorded or matches_output(example.output, result.stdout), report
+        assert result.returncode == example.exit_code, report
+        outputs.append(result.stdout)
+    if is_recorded:
+        page.write_text(record_outputs(text, outputs), encoding="utf-8")
 
 
 @pytest.mark.slow
