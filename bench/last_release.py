@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-RELEASE = "c1bc667d"
+RELEASE = "ea76eb52"
 GIT = ("git", "-C", str(Path(__file__).parents[1]))
 
 

@@ -165,6 +165,9 @@ class WorstMargin(Invariant):
             return
         for database in DATABASES:
             sample, latest = sample_from_view(view, database), self._latest.get(database)
+            # Servers that do not respond may only be unreachable, but without a running container none of them runs.
+            if latest is not None and not any(report.database is database for report in view.reports):
+                sample = latest._replace(at=view.at, running=frozenset())
             if sample is not None and (latest is None or sample != latest._replace(at=view.at)):
                 self.on_quorum(sample)
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from harness import executors, scenario
-from harness.cluster import DATABASES, Database
+from harness.cluster import DATABASES, Database, Report
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
@@ -162,6 +162,16 @@ def test_sleep_polls_backend_without_quorum_events(is_monitored):
     margin = session.observer.monitor.get_property(WorstMargin)
     assert list_margins(margin) == [1, -1, 1]
     assert margin.seconds_without_quorum == pytest.approx(10.0, abs=executor.timing.poll)
+
+
+@pytest.mark.parametrize(("has_containers", "expected"), [(False, [1, -2]), (True, [1])])
+def test_poll_without_any_status_is_quorum_loss_only_if_no_container_runs(has_containers, expected):
+    observer, margin = observe(StubExecutor(healthy(3), still=True))
+    view = healthy(3).view()
+    failed_queries = tuple(Report(report.node, report.database, None, "exec timed out") for report in view.reports)
+    observer.look(view)
+    observer.look(replace(view, reports=failed_queries if has_containers else ()))
+    assert list_margins(margin) == expected
 
 
 def test_sleep_continues_while_api_server_is_unreachable():
