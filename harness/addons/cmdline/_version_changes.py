@@ -48,8 +48,10 @@ def find_chart_versions(arguments: Sequence[str]) -> list[str]:
 def describe_chart_change(versions: Sequence[str], current_release: str) -> str:
     """Describe the first of ``versions`` that is not ``current_release``, or return "" if they all are."""
     for version in versions:
-        if not current_release or find_release(version) != current_release:
-            return describe_version_change("the Kube-OVN chart or its image", version)
+        release = find_release(version)
+        if not release or release != current_release:
+            advice = f". If your cluster already runs {release}, pass --kube-ovn {release}" if release else ""
+            return describe_version_change("the Kube-OVN chart or its image", version) + advice
     return ""
 
 

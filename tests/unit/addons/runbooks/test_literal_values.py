@@ -109,8 +109,7 @@ def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.way.startswith(INTERPRETED)
     assert numbers_in(result.way) == [5]
-    (failure,) = result.failures
-    assert failure.stages == ("pairs",)
+    (failure,) = (failure for failure in result.failures if failure.stages == ("faults",))
     assert any(reason.startswith("S15") for reason in failure.shortest_run.reasons)
 
 

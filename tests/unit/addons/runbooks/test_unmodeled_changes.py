@@ -26,7 +26,7 @@ K = "kubectl -n kube-system"
 @pytest.mark.parametrize(
     ("arguments", "target"),
     [
-        ("kubeovn/kube-ovn --version=1.14.50", "1.14.50"),
+        ("kubeovn/kube-ovn --version=1.14.50", "--kube-ovn v1.14.50"),
         ("kubeovn/kube-ovn --version ^1.14", "^1.14"),
         ("./kube-ovn-v1.15.3.tgz", "v1.15.3"),
         ("oci://mirror/kube-ovn:1.15.3", "1.15.3"),
