@@ -287,14 +287,14 @@ gate() {
   ! has cc || compiled
   stage "gate" .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
     --corpus scenarios/corpus --report $REPORTS/gate
-  stage "mutants" .venv/bin/ovnswap gate guarded --mutants --time-budget "${BUDGET:-300s}"
+  stage "mutants" .venv/bin/ovnswap gate guarded --mutants --against guarded --time-budget "${BUDGET:-300s}"
   stage "every recorded kill" python -m pytest -q tests/integration/search_quality/test_recorded_mutants.py
 }
 
 # OF lists the procedures to mutate (default: all).
 mutants() {
   local subjects
-  read -ra subjects <<<"${OF:-guarded documented}"
+  read -ra subjects <<<"${OF:-guarded}"
   stage "mutants" python ci/mutants.py "${subjects[@]}"
 }
 

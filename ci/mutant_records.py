@@ -1,11 +1,16 @@
 """Read and write the recorded mutation test results. Replaying the kills detects changes that weaken the gate.
 
-``make mutants`` writes ``scenarios/mutants.json``, which lists the mutants of each subject. Each mutant has one of
-these keys:
+``make mutants`` writes ``scenarios/mutants.json``, which has three records for each procedure:
+
+- ``guarded:add``: the gate's verdicts on the mutants, each written as a Python procedure.
+- ``guarded:add with baseline``: the same with ``--against guarded:add``.
+- ``guarded:add step code``: bugs in the code of the steps. They are detected by comparing runs, and not by the gate.
+
+Each mutant has one of these keys:
 
 - ``lint``: the lint rules that killed it.
-- ``run`` or ``monitor``: the check that killed it. ``runs`` is the number of runs needed, and ``on`` (the cluster),
-  ``faults`` and ``seed`` identify the killing run.
+- ``run`` or ``monitor``: the check that killed it. ``runs`` is the number of runs needed. For the step code, ``on``
+  (the cluster), ``faults`` and ``seed`` identify the killing run.
 - ``equivalent``: why it is equivalent. ``runs`` is the number of runs that found no failure.
 - ``lives``: it survived all ``runs``.
 """
@@ -29,6 +34,8 @@ FORMAT = 1
 FILE = Path("scenarios") / "mutants.json"
 """The path of the results file, relative to the repository root."""
 OLD_NAMES = {"M1": PRECONDITION_ID, "M2": COMPLETION_ID}
+ALONE, WITH_BASELINE, STEP_CODE = "", " with baseline", " step code"
+"""The suffixes that distinguish the labels of a procedure's records."""
 _RESULT_KINDS = (LINT, RUN, MONITOR, EQUIVALENT, SURVIVED)
 
 
@@ -57,11 +64,16 @@ class MutantResult:
 
 @dataclass(frozen=True, slots=True)
 class SubjectRecord:
-    """The results of all mutants of one subject. ``cpu`` is the CPU time of the measurement, in seconds."""
+    """The results of all mutants of one subject.
+
+    ``cpu`` is the CPU time of the measurement in seconds, or 0 if it is unknown. ``run_limit`` is the gate's ``--runs``
+    for each mutant, or 0 if the gate was not used.
+    """
 
     label: str
     cpu: float
     mutants: Mapping[str, MutantResult]
+    run_limit: int = 0
 
     def count(self, *kinds: str) -> int:
         return sum(result.how in kinds for result in self.mutants.values())
@@ -86,8 +98,10 @@ def read(path: Path) -> dict[str, SubjectRecord]:
         data = json.loads(path.read_text(encoding="utf-8"))
         if data["format"] != FORMAT:
             raise ValueError(f"unsupported format {data['format']!r}, expected {FORMAT}")
-        subjects = data["subjects"].items()
-        return {label: SubjectRecord(label, stored["cpu"], _mutants(stored["mutants"])) for label, stored in subjects}
+        return {
+            label: SubjectRecord(label, stored["cpu"], _mutants(stored["mutants"]), stored.get("runLimit", 0))
+            for label, stored in data["subjects"].items()
+        }
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise BadInput(f"cannot read {path}: {error!r}", todo="delete it, then run make mutants") from None
 
@@ -111,19 +125,19 @@ def record_from_score(score: MutationScore, cpu: float) -> SubjectRecord:
     for outcome in score.results:
         run = (
             (outcome.cluster_name, (*map(str, outcome.case.hits),), outcome.case.seed)
-            if outcome.outcome in (RUN, MONITOR)
+            if outcome.outcome in (RUN, MONITOR) and not score.run_limit
             else ()
         )
         mutants[outcome.mutation] = MutantResult(outcome.outcome, outcome.reason, outcome.runs, *run)
-    return SubjectRecord(score.label, round(cpu, 1), mutants)
+    return SubjectRecord(score.label, round(cpu, 1), mutants, score.run_limit)
 
 
 def serialize_records(records: Mapping[str, SubjectRecord]) -> str:
     """Serialize the records as the JSON content of the results file."""
-    subjects = {
-        label: {"cpu": record.cpu, "mutants": {name: _data(result) for name, result in sorted(record.mutants.items())}}
-        for label, record in records.items()
-    }
+    subjects = {}
+    for label, record in sorted(records.items()):
+        mutants = {name: _data(result) for name, result in sorted(record.mutants.items())}
+        subjects[label] = {"cpu": record.cpu, "runLimit": record.run_limit, "mutants": mutants}
     return json.dumps({"format": FORMAT, "subjects": subjects}, indent=1) + "\n"
 
 
@@ -132,7 +146,7 @@ def _data(result: MutantResult) -> dict[str, Any]:
         return {result.how: result.by, "runs": result.runs}
     if result.how == LINT:
         return {LINT: result.by}
-    run = {"on": result.on, "faults": list(result.faults), "seed": result.seed}
+    run = {"on": result.on, "faults": list(result.faults), "seed": result.seed} if result.on else {}
     return {result.how: result.by, "runs": result.runs, **run}
 
 
@@ -147,8 +161,16 @@ def percent(record: SubjectRecord) -> float:
     return 100.0 * record.killed / record.non_equivalent if record.non_equivalent else 100.0
 
 
+def format_score_row(records: Mapping[str, SubjectRecord], suffix: str) -> str:
+    """Return the table cells with the killed mutants of each guarded procedure, and with the overall score."""
+    selected = [records[label + suffix] for label in GUARDED]
+    killed, total = sum(record.killed for record in selected), sum(record.non_equivalent for record in selected)
+    cells = [f"{record.killed} of {record.non_equivalent}" for record in selected]
+    return f"| {' | '.join(cells)} | {100.0 * killed / total:.1f} % |"
+
+
 def summarize_guarded(records: Mapping[str, SubjectRecord]) -> str:
-    """Summarize the mutation scores of the guarded procedures."""
+    """Summarize the mutation scores of the guarded procedures without a baseline."""
     killed, total = (sum(getattr(records[label], name) for label in GUARDED) for name in ("killed", "non_equivalent"))
     cpu = sum(records[label].cpu for label in GUARDED)
     return (

@@ -1,7 +1,8 @@
-"""Measure the gate's mutation score and record every kill in scenarios/mutants.json (``make mutants``).
+"""Measure the gate's mutation score and record every result in scenarios/mutants.json (``make mutants``).
 
-The arguments are the subjects to measure, such as guarded:remove or documented:add. The records of other subjects are
-kept. The exit code is 1 if a guarded procedure scores below the required threshold.
+The arguments are the procedures to measure, such as guarded or guarded:remove. The records of other procedures are
+kept. ``RUNS`` sets the gate's run limit for each mutant, and ``JOBS`` the number of worker processes. The exit code is
+1 if a procedure scores below the required threshold with a baseline.
 """
 
 from __future__ import annotations
@@ -12,12 +13,17 @@ import sys
 from pathlib import Path
 
 from ci import mutant_records
-from ci.mutant_records import percent, summarize_guarded
+from ci.mutant_records import ALONE, STEP_CODE, WITH_BASELINE, format_score_row, percent
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.corpus_stage import load_corpus
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
-from harness.addons.gate.subject import built_in_subjects
+from harness.addons.gate.mutation._subjects import is_step_code_mutation
+from harness.addons.gate.mutation.clusters import mutant_clusters
+from harness.addons.gate.subject import Subject, built_in_subjects
 
 ROOT = Path(__file__).parents[1]
+RUN_LIMIT = 20
 
 
 def cpu_seconds() -> float:
@@ -26,26 +32,41 @@ def cpu_seconds() -> float:
     return sum(usage.ru_utime + usage.ru_stime for usage in used)
 
 
+def build_settings(jobs: int = 1) -> GateSettings:
+    """Return the default settings of ``ovnswap gate``, without the time limit."""
+    corpus = load_corpus(ROOT / "scenarios" / "corpus")
+    return GateSettings(budget=None, jobs=jobs, profiles=CURRENT_PROFILES, corpus=corpus)
+
+
+def measure(subject: Subject, suffix: str, settings: GateSettings, run_limit: int) -> scoring.MutationScore:
+    """Test the mutants for the record of ``subject`` whose label ends with ``suffix``."""
+    if suffix != STEP_CODE:
+        baseline = subject if suffix == WITH_BASELINE else None
+        return scoring.score_plan_mutants(subject, settings, baseline=baseline, run_limit=run_limit)
+    results = scoring.evaluate_mutants(mutant_clusters(subject), settings.jobs, is_selected=is_step_code_mutation)
+    latest = {result.mutation: result for result in results}
+    return scoring.MutationScore(subject.label, len(latest), tuple(latest.values()))
+
+
 def main(names: list[str]) -> int:
-    path, jobs = ROOT / mutant_records.FILE, int(os.environ.get("JOBS", os.cpu_count() or 1))
+    path, run_limit = ROOT / mutant_records.FILE, int(os.environ.get("RUNS", RUN_LIMIT))
+    settings = build_settings(int(os.environ.get("JOBS", os.cpu_count() or 1)))
     records = mutant_records.read(path) if path.exists() else {}
-    below_threshold = []
-    for subject in (subject for name in names for subject in built_in_subjects(name)):
-        cpu_before = cpu_seconds()
-        record = mutant_records.record_from_score(
-            scoring.score_plan_mutants(subject, GateSettings(budget=None, jobs=jobs)), cpu_seconds() - cpu_before
-        )
-        records[subject.label] = record
-        print(
-            f"{subject.label}: {percent(record):.1f} % killed, survivors: {', '.join(record.survivors) or 'none'}",
-            flush=True,
-        )
-        path.write_text(mutant_records.serialize_records(records), encoding="utf-8")
-        below_threshold += (
-            [subject.label] if percent(record) < scoring.MIN_SCORE_PERCENT and subject.procedure == "guarded" else []
-        )
-    print(f"summary for docs/explanation/evidence.md: {summarize_guarded(records)}")
-    return 1 if below_threshold else 0
+    subjects = [subject for name in names for subject in built_in_subjects(name)]
+    for subject in subjects:
+        for suffix in (WITH_BASELINE, ALONE, STEP_CODE):
+            cpu_before = cpu_seconds()
+            score = measure(subject, suffix, settings, run_limit)
+            record = mutant_records.record_from_score(score, cpu_seconds() - cpu_before)
+            records[subject.label + suffix] = record
+            survivors = ", ".join(record.survivors) or "none"
+            print(f"{subject.label}{suffix}: {percent(record):.1f} % killed, survivors: {survivors}", flush=True)
+            path.write_text(mutant_records.serialize_records(records), encoding="utf-8")
+    for suffix in (WITH_BASELINE, ALONE, STEP_CODE):
+        if all(label + suffix in records for label in mutant_records.GUARDED):
+            print(f"row for docs/explanation/evidence.md, guarded{suffix}: {format_score_row(records, suffix)}")
+    scores = [percent(records[subject.label + WITH_BASELINE]) for subject in subjects]
+    return 1 if any(score < scoring.MIN_SCORE_PERCENT for score in scores) else 0
 
 
 if __name__ == "__main__":

@@ -91,7 +91,7 @@ from harness.util.phrases import count_noun
 from harness.util.signals import stop_on_signals
 from harness.util.tagged_text import has_tag
 
-DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "90s"
+DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "600s"
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 
 _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
@@ -295,8 +295,9 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     Documents and shell scripts are interpreted as written, with each ARGUMENT, on clusters that have the nodes they
     name. Playbooks, Makefiles and Python programs run in a bubblewrap sandbox. Without one, they are only analyzed.
 
-    With --mutants, the gate injects one bug at a time and must detect it. --runs N samples N mutants. The exit code is
-    1 if it detects fewer than 95% of the non-equivalent mutants.
+    With --mutants, the gate injects one bug at a time, and counts the mutants that it fails in a short test. Add
+    --against to measure it with a baseline. --runs N samples N mutants. The exit code is 1 if the gate fails fewer than
+    95% of the non-equivalent mutants, which is usual without a baseline.
 
     Exit codes: 0 passed within the time budget, 1 failed (a lint error, a failed run, or worse than BASE), 2 invalid
     input, 7 too few runs for a verdict or for --at-least, or a change to the cluster was not simulated,
@@ -313,9 +314,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
             write("\n".join(affected), options.path)
         return
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
-    uses_original_releases = options.mutants or any(
-        Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects
-    )
+    uses_original_releases = any(Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects)
     releases = options.cluster
     if options.kube_ovn and not options.ovs and not uses_original_releases:
         releases = replace(releases, ovs=ovs_patch_release(options.kube_ovn) or None)
@@ -689,9 +688,9 @@ def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
 def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:
     """Implement ``--mutants``: measure how many injected bugs the gate detects."""
     options.reject_options("--mutants", "share_budget")
-    if options.base is not None or options.at_least or options.form not in ("text", "json"):
+    if options.at_least or options.form not in ("text", "json"):
         raise BadInput(
-            "--mutants does not support --against, --at-least, or formats other than text and json",
+            "--mutants does not support --at-least, or formats other than text and json",
             todo="remove those options",
         )
     chosen, scores = list[Subject](), list[scoring.MutationScore]()
@@ -703,9 +702,10 @@ def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: 
             chosen += _load_subjects(text, options)
         else:
             chosen.append(Subject.program(text, read_file(text), _program_lab(options, None), options.arguments))
+    baselines = [_load_mutants_baseline(subject, options) for subject in chosen]
     with stop_on_signals() as stop:
-        for subject in chosen:
-            scores.append(_score_mutants(subject, settings, stop))
+        for subject, baseline in zip(chosen, baselines, strict=True):
+            scores.append(_score_mutants(subject, baseline, settings, stop))
             if stop.signal_received:
                 break
     write(
@@ -719,7 +719,18 @@ def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: 
     return ExitCode.INCONCLUSIVE if any(score.has_too_few_mutants for score in scores) else ExitCode.OK
 
 
-def _score_mutants(subject: Subject, settings: GateSettings, stopped: Callable[[], bool]) -> scoring.MutationScore:
+def _load_mutants_baseline(subject: Subject, options: GateOptions) -> Subject | None:
+    """Return the procedure of ``--against`` with which to compare the mutants of ``subject``, if the option is set."""
+    if options.base is None:
+        return None
+    if subject.procedure == ProcedureName.SCRIPT:
+        raise BadInput(f"--mutants does not support --against for the program {subject.file}", todo="remove --against")
+    return _GateInput(_load_subjects(options.base, replace(options, verb="all"))).select_baseline(subject)
+
+
+def _score_mutants(
+    subject: Subject, baseline: Subject | None, settings: GateSettings, stopped: Callable[[], bool]
+) -> scoring.MutationScore:
     last_report = started = time.monotonic()
 
     def report_progress(results: tuple[MutantResult, ...], total: int) -> None:
@@ -738,7 +749,7 @@ def _score_mutants(subject: Subject, settings: GateSettings, stopped: Callable[[
         return program_mutants.score_script_mutants(
             subject, replace(settings, should_stop=stopped), report_progress, print_message
         )
-    return scoring.score_plan_mutants(subject, settings, stopped, report_progress)
+    return scoring.score_plan_mutants(subject, settings, stopped, report_progress, baseline=baseline)
 
 
 def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | None = None) -> GateResult:

@@ -23,21 +23,15 @@ from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
 OLD_NODE = "kube-ovn-control-plane3"
-HIDDEN = {"unchecked", "unawaited", "leader-only", "twice", "later", "reversed"}
-"""The kinds of mutation that static analysis may miss."""
 
 
-@pytest.mark.parametrize("name", ["guarded:remove", "guarded:add", "guarded:replace"])
-def test_lint_kills_most_mutants_without_running_them(name: str) -> None:
-    (subject,) = built_in_subjects(name)
-    default_cluster = clusters.mutant_clusters(subject)[0]
-    all_mutations = list(mutations.list_mutations(default_cluster.plan, default_cluster.view))
-    static_results = [scoring.evaluate_without_running(default_cluster, mutation) for mutation in all_mutations]
-    killed = sum(result is not None and result.outcome == LINT for result in static_results)
-    assert killed > 0.5 * len(all_mutations)
-    hidden = [mutation for mutation, result in zip(all_mutations, static_results, strict=True) if result is None]
-    assert {mutation.split()[0] for mutation in hidden} <= HIDDEN
-    assert not any(mutation.startswith("later") for mutation in hidden)
+def test_mutant_is_not_killed_without_running_unless_it_has_lint_error() -> None:
+    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    for mutation in ("drop Backup(nb)", "drop SetMinReadySeconds(ovn-central, 30)"):
+        assert scoring.evaluate_without_running(default_cluster, mutation) is None
+    result = scoring.evaluate_without_running(default_cluster, "drop Remove(nb, 172.18.0.5)")
+    assert result is not None
+    assert (result.outcome, result.reason) == (LINT, "ONE-DATABASE")
 
 
 @pytest.mark.sampled("searches", 6)
@@ -105,10 +99,10 @@ def test_score_excludes_equivalent_mutants() -> None:
 @pytest.mark.sampled("searches", 6)
 def test_run_limit_and_time_budget_restrict_mutants_tested() -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    sample = scoring.score_plan_mutants(subject, GateSettings(runs=3, budget=None))
+    sample = scoring.score_plan_mutants(subject, GateSettings(runs=3, budget=None), run_limit=1)
     assert len(sample.results) == 3
     assert not sample.has_too_few_mutants
-    assert len(scoring.score_plan_mutants(subject, replace(GateSettings(), budget=0.0)).results) == 1
+    assert len(scoring.score_plan_mutants(subject, replace(GateSettings(), budget=0.0)).results) == 0
 
 
 def test_score_is_inconclusive_if_too_few_mutants_are_tested() -> None:
@@ -116,10 +110,10 @@ def test_score_is_inconclusive_if_too_few_mutants_are_tested() -> None:
         "gate", "guarded:remove", "--mutants", "--members", "3", "--time-budget", "0.000001s", "--jobs", "1"
     )
     assert result.exit_code == 7
-    assert numbers_in(labeled(result.stdout, "mutants")[0])[1:] == [1]
+    assert numbers_in(labeled(result.stdout, "mutants")[0])[1:] == [0]
     (score,) = labeled(result.stdout, "score")
     assert score.startswith("inconclusive")
-    assert mentions(score, 1, "--time-budget")
+    assert mentions(score, 0, "--time-budget")
 
 
 @pytest.mark.parametrize(

@@ -1,19 +1,23 @@
 """Replay the results in scenarios/mutants.json, to detect changes that make the gate find fewer bugs.
 
-The whole file takes about twenty CPU minutes. Set ``OVN_SAMPLE`` to an arbitrary word to run only a sample.
+The whole file takes about ten CPU minutes. Set ``OVN_SAMPLE`` to an arbitrary word to run only a sample.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import cache
 from pathlib import Path
 
 import pytest
 
 from ci import mutant_records
-from ci.mutant_records import DOCUMENTED, GUARDED, SubjectRecord, percent, summarize_documented, summarize_guarded
+from ci.mutant_records import ALONE, GUARDED, STEP_CODE, WITH_BASELINE, SubjectRecord, format_score_row, percent
+from ci.mutants import build_settings
 from harness.addons.gate.mutation import clusters, scoring
 from harness.addons.gate.mutation import runs as mutant_runs
+from harness.addons.gate.mutation._subjects import build_mutant_subject, is_step_code_mutation
+from harness.addons.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
 from harness.addons.gate.mutation.clusters import MutantCluster
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
 from harness.addons.gate.subject import built_in_subjects
@@ -21,38 +25,7 @@ from harness.procedures import mutations
 from tests.support.paths import ROOT
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
-
-UNEXPLAINED = "a gap in the gate"
-"""The explanation for a surviving mutant that has no entry in :data:`REASONS`. All survivors lower the score."""
-
-_REPEATED_LATER = "harmless in a replacement, whose second half updates ovs-ovn and deletes its pods again"
-
-_RARE_SCHEDULE = "a known gap: it causes a failure only in the rare schedules that pause a member just before the step"
-
-REASONS: tuple[tuple[str, str], ...] = (
-    ("drop ListPods", "the step only prints addresses, which the simulated operator knows but a person may not"),
-    ("later SetEnv(DaemonSet, ovs-ovn", _REPEATED_LATER),
-    ("drop DeletePods(ovs)", _REPEATED_LATER),
-    ("twice RemoveDirectory(", "harmless: the repeated step finds nothing to remove"),
-    ("unchecked KeepPodForLast(", _RARE_SCHEDULE),
-    ("leader-only KeepPodForLast(", _RARE_SCHEDULE),
-    (
-        "unchecked ScaleIn(ovn-central, 3)",
-        "harmless: the previous step confirmed that the old node's pod is NotReady, so it is deleted first",
-    ),
-    ("unawaited KeepTogether(", _RARE_SCHEDULE),
-    ("unawaited CheckStatus(", _RARE_SCHEDULE),
-    (
-        "reversed SetEnv(",
-        "harmless: clients try the addresses in random order (ovsdb-client(1), ovn-nbctl(8))",
-    ),
-)
-"""Pairs of a mutation prefix and the reason why such mutants survive. The first match applies."""
-
-
-def survival_reason(mutation: str) -> str:
-    """Return the reason why a mutant survives, or :data:`UNEXPLAINED` if none is documented."""
-    return next((reason for prefix, reason in REASONS if mutation.startswith(prefix)), UNEXPLAINED)
+EVIDENCE = ROOT / "docs" / "explanation" / "evidence.md"
 
 
 @cache
@@ -60,20 +33,44 @@ def clusters_for(label: str) -> tuple[MutantCluster, ...]:
     return clusters.mutant_clusters(built_in_subjects(label)[0])
 
 
-def recorded_as(*kinds: str) -> list[tuple[str, str]]:
-    """Return the subject and name of each mutant whose recorded result is one of the arguments."""
+def recorded_as(suffix: str, *kinds: str) -> list[tuple[str, str]]:
+    """Return the procedure and name of each mutant with one of the results ``kinds`` in the records with ``suffix``."""
     return [
         (label, name)
-        for label, record in RECORDS.items()
-        for name, recorded in record.mutants.items()
+        for label in GUARDED
+        for name, recorded in RECORDS[label + suffix].mutants.items()
         if recorded.how in kinds
     ]
 
 
+def make_id(text: str) -> str:
+    return text.replace(" ", "-")
+
+
+def classify(label: str, suffix: str, name: str) -> str:
+    """Gate a mutant as in the measurement, and return its outcome."""
+    (subject,), passed = built_in_subjects(label), GateVerdict(Counter())
+    mutant = build_mutant_subject(subject, clusters_for(label)[0], name)
+    settings = limit_settings(build_settings(), RECORDS[label + suffix].run_limit)
+    return gate_mutant(mutant, settings, subject if suffix == WITH_BASELINE else None, passed).classify(passed)[0]
+
+
+@pytest.mark.sampled("mutants with a baseline", 10)
+@pytest.mark.parametrize(("label", "name"), recorded_as(WITH_BASELINE, LINT, RUN), ids=make_id)
+def test_gate_with_baseline_still_kills_mutant(label: str, name: str) -> None:
+    assert classify(label, WITH_BASELINE, name) in (LINT, RUN), "the mutant now survives -> run make mutants"
+
+
+@pytest.mark.sampled("mutants without a baseline", 20)
+@pytest.mark.parametrize(("label", "name"), recorded_as(ALONE, LINT, RUN), ids=make_id)
+def test_gate_without_baseline_still_kills_mutant(label: str, name: str) -> None:
+    assert classify(label, ALONE, name) in (LINT, RUN), "the mutant now survives -> run make mutants"
+
+
 @pytest.mark.sampled("mutants", 6)
-@pytest.mark.parametrize(("label", "name"), recorded_as(RUN, MONITOR), ids=lambda text: text.replace(" ", "-"))
+@pytest.mark.parametrize(("label", "name"), recorded_as(STEP_CODE, RUN, MONITOR), ids=make_id)
 def test_recorded_test_run_still_detects_its_mutant(label: str, name: str) -> None:
-    default_cluster, recorded = clusters_for(label)[0], RECORDS[label].mutants[name]
+    default_cluster, recorded = clusters_for(label)[0], RECORDS[label + STEP_CODE].mutants[name]
     base = recorded.base_case(clusters_for(label))
     cluster = next(item for item in clusters_for(label) if item.name == recorded.on)
     mutant = clusters.translate_mutation(name, default_cluster.plan, cluster.plan)
@@ -83,10 +80,11 @@ def test_recorded_test_run_still_detects_its_mutant(label: str, name: str) -> No
 
 
 @pytest.mark.sampled("equivalent mutants", 30)
-@pytest.mark.parametrize(("label", "name"), recorded_as(EQUIVALENT), ids=lambda text: text.replace(" ", "-"))
+@pytest.mark.parametrize(
+    ("label", "name"), recorded_as(ALONE, EQUIVALENT) + recorded_as(STEP_CODE, EQUIVALENT), ids=make_id
+)
 def test_mutant_recorded_as_equivalent_still_survives_confirmation_runs(label: str, name: str) -> None:
-    recorded = RECORDS[label].mutants[name]
-    claim = MutantResult(name, EQUIVALENT, recorded.by, 0, clusters_for(label)[0].case)
+    claim = MutantResult(name, EQUIVALENT, "recorded as equivalent", 0, clusters_for(label)[0].case)
     result = mutant_runs.confirm_equivalence((clusters_for(label), claim))
     assert (result.outcome, result.runs) == (EQUIVALENT, mutant_runs.CONFIRMATION_RUNS), (
         f"{result.reason} -> run make mutants"
@@ -103,42 +101,30 @@ def test_every_recorded_equivalence_has_enough_confirmation_runs() -> None:
     assert min(runs) >= mutant_runs.CONFIRMATION_RUNS
 
 
-def test_every_surviving_mutant_has_documented_reason() -> None:
-    survivors = [(label, name) for label, record in RECORDS.items() for name in record.survivors]
-    assert [item for item in survivors if survival_reason(item[1]) == UNEXPLAINED] == []
-    assert survival_reason("drop Remove(nb, 172.18.0.5)") == UNEXPLAINED
+@pytest.mark.parametrize("label", GUARDED)
+def test_records_cover_every_mutation(label: str) -> None:
+    default_cluster = clusters_for(label)[0]
+    names = set(mutations.list_mutations(default_cluster.plan, default_cluster.view))
+    step_code = set(filter(is_step_code_mutation, names))
+    for suffix, expected in ((ALONE, names - step_code), (WITH_BASELINE, names - step_code), (STEP_CODE, step_code)):
+        record = RECORDS[label + suffix]
+        assert set(record.mutants) == expected, "the record is out of date -> run make mutants"
+        for name, recorded in record.mutants.items():
+            if recorded.how == EQUIVALENT:
+                assert recorded.by == scoring.explain_equivalence(default_cluster.plan, name, 3)
 
 
-@pytest.mark.parametrize("label", RECORDS)
-def test_mutant_record_is_complete_and_agrees_with_static_analysis(label: str) -> None:
-    default_cluster, record = clusters_for(label)[0], RECORDS[label]
-    all_mutations = list(mutations.list_mutations(default_cluster.plan, default_cluster.view))
-    assert sorted(all_mutations) == sorted(record.mutants), "the record is out of date -> run make mutants"
-    for name in all_mutations:
-        result, recorded = scoring.evaluate_without_running(default_cluster, name), record.mutants[name]
-        if result is None:
-            assert recorded.how in (RUN, MONITOR, SURVIVED) or name.startswith("twice "), name
-        elif result.outcome == EQUIVALENT and recorded.how in (RUN, MONITOR):
-            assert recorded.runs <= mutant_runs.CONFIRMATION_RUNS, (
-                f"{name} is classified as equivalent, but was killed after its confirmation runs"
-            )
-        else:
-            assert (result.outcome, result.reason) == (recorded.how, recorded.by), name
+@pytest.mark.parametrize("label", GUARDED)
+def test_gate_with_baseline_reaches_minimum_mutation_score(label: str) -> None:
+    assert percent(RECORDS[label + WITH_BASELINE]) >= scoring.MIN_SCORE_PERCENT
 
 
-def test_guarded_procedures_reach_minimum_mutation_score() -> None:
-    assert set(GUARDED) | set(DOCUMENTED) <= set(RECORDS)
-    for label in GUARDED:
-        assert percent(RECORDS[label]) >= scoring.MIN_SCORE_PERCENT
-    assert all(
-        recorded.by for record in RECORDS.values() for recorded in record.mutants.values() if recorded.how != SURVIVED
-    )
-
-
-def test_readme_matches_recorded_scores() -> None:
-    verified = (ROOT / "docs" / "explanation" / "evidence.md").read_text(encoding="utf-8")
-    assert summarize_guarded(RECORDS) in verified
-    assert summarize_documented(RECORDS) in verified
+def test_evidence_matches_recorded_scores_and_lists_survivors_with_baseline() -> None:
+    evidence = EVIDENCE.read_text(encoding="utf-8")
+    for suffix in (ALONE, WITH_BASELINE, STEP_CODE):
+        assert format_score_row(RECORDS, suffix) in evidence
+    for _, name in recorded_as(WITH_BASELINE, SURVIVED):
+        assert name.partition("(")[0] in evidence
 
 
 def test_records_survive_serialization_round_trip(tmp_path: Path) -> None:

@@ -3,6 +3,8 @@
 A mutant is killed, which means detected, if its outcome or metrics are worse than the original's in the same test case.
 It is also killed if a step acts while its precondition is false, or is reported as done too early
 (:mod:`harness.rehearsal.step_contracts`). The failure must recur with other random seeds.
+
+The gate does not make this comparison. It is used to confirm equivalent mutants, and to test the code of the steps.
 """
 
 from __future__ import annotations

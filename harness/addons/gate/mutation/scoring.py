@@ -1,9 +1,11 @@
 """Compute the gate's mutation score, which is the percentage of injected bugs that the gate detects.
 
-A mutant is a procedure with one injected bug, and it is killed if the gate detects the bug. Each mutant is linted
-first, and a new finding kills it. Otherwise, it runs on the clusters of :mod:`harness.addons.gate.mutation.clusters`
-and is evaluated by :mod:`harness.addons.gate.mutation.runs`. A mutant that survives either behaves like the original
-procedure (it is equivalent), or reveals a gap in the gate.
+A mutant is a procedure with one injected bug. It is killed only if ``ovnswap gate`` exits with code 1 on it, so
+:func:`score_plan_mutants` passes each mutant to the function that the command uses. Mutants that behave like the
+original procedure (equivalent mutants) are left out of the score.
+
+:func:`evaluate_mutants` serves another purpose. It compares the runs of a mutant with those of the original, which also
+detects bugs in the code of a step. The gate does not make that comparison, so its results are not a score of the gate.
 """
 
 from __future__ import annotations
@@ -14,7 +16,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar
 
-from harness.addons.gate.engine import GateSettings
+from harness.addons.gate.engine import GateSettings, gate_plan
+from harness.addons.gate.mutation._subjects import (
+    build_mutant_subject,
+    build_original_subject,
+    describe_mutant_form,
+    is_step_code_mutation,
+)
+from harness.addons.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
 from harness.addons.gate.mutation.clusters import MutantCluster, mutant_clusters
 from harness.addons.gate.mutation.runs import (
     EQUIVALENT,
@@ -88,6 +97,8 @@ MIN_SCORE_PERCENT = 95.0
 
 If testing stops early, the score is also inconclusive unless this percentage of the requested mutants was tested.
 """
+_RUN_LIMIT = 20
+"""The default number of runs that the gate gets for each mutant of a plan, as with ``--runs``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +110,9 @@ class MutationScore:
         results: The results of the mutants that were tested.
         is_incomplete: Whether the time ran out or testing was stopped.
         has_too_few_mutants: Whether too few mutants were tested for the score to be meaningful.
+        gated_as: The kind of input that each mutant was passed to the gate as, such as "a Python procedure".
+        run_limit: The gate's ``--runs`` for each mutant.
+        baseline_name: The gate's ``--against``, or "" if there was no baseline.
     """
 
     label: str
@@ -106,6 +120,9 @@ class MutationScore:
     results: tuple[MutantResult, ...]
     is_incomplete: bool = False
     has_too_few_mutants: bool = False
+    gated_as: str = ""
+    run_limit: int = 0
+    baseline_name: str = ""
 
     def count(self, *hows: str) -> int:
         return sum(result.outcome in hows for result in self.results)
@@ -122,8 +139,10 @@ def evaluate_mutants(
     jobs: int = 1,
     sample_size: int | None = None,
     should_stop: StopPredicate = worker_pool.never,
+    *,
+    is_selected: Callable[[str], bool] = lambda _mutation: True,
 ) -> Iterator[MutantResult]:
-    """Yield results for all mutants on the clusters ``clusters``, or for ``sample_size`` evenly spaced mutants.
+    """Compare the selected mutants, or ``sample_size`` evenly spaced ones, with the original on ``clusters``.
 
     The slowest work comes last, so that ``should_stop`` can skip it. A mutant can be yielded twice. If it survives its
     first few test cases, it is yielded again after the remaining ones. If it is presumed equivalent to the original
@@ -132,7 +151,8 @@ def evaluate_mutants(
     default = clusters[0]
     pending: list[tuple[tuple[MutantCluster, ...], str]] = []
     claims: list[tuple[tuple[MutantCluster, ...], MutantResult]] = []
-    for mutation in sample_mutants([*mutations.list_mutations(default.plan, default.view)], sample_size):
+    selected = [*filter(is_selected, mutations.list_mutations(default.plan, default.view))]
+    for mutation in sample_mutants(selected, sample_size):
         result = evaluate_without_running(default, mutation)
         if result is None:
             pending.append((clusters, mutation))
@@ -148,14 +168,13 @@ def evaluate_mutants(
 
 
 def evaluate_without_running(default_cluster: MutantCluster, mutation: str) -> MutantResult | None:
-    """Return the mutant's result if lint detects it, or if it is known to behave like the original procedure.
+    """Return the mutant's result if it has a new lint error, or is known to behave like the original procedure.
 
     Return None if only running the mutant can decide.
     """
-    view = default_cluster.view
-    plan = replace(default_cluster.plan, exported_steps=default_cluster.plan.steps)
+    plan, view = default_cluster.plan, default_cluster.view
     mutant = mutations.unwrap_steps(mutations.apply_mutation(plan, mutation, view))
-    before, after = (_count_findings(variant, view) for variant in (plan, mutant))
+    before, after = (_count_errors(variant, view) for variant in (plan, mutant))
     new_rules = [rule for rule in after if after[rule] > before[rule]]
     mutant_case = replace(default_cluster.case, mutation=mutation)
     if new_rules:
@@ -164,8 +183,8 @@ def evaluate_without_running(default_cluster: MutantCluster, mutation: str) -> M
     return MutantResult(mutation, EQUIVALENT, reason, 0, mutant_case) if reason else None
 
 
-def _count_findings(plan: Plan, view: ClusterView) -> Counter[str]:
-    parts = [plan]
+def _count_errors(plan: Plan, view: ClusterView) -> Counter[str]:
+    parts = [replace(plan, exported_steps=plan.steps)]  # This disables the rules for edited exports.
     if (plan.procedure, plan.verb) == ("documented", "replace"):  # Lint the removal and the addition separately.
         entries = (at for at, step in enumerate(plan.steps) if isinstance(step, CheckDirectory | CheckStatus | Label))
         middle = next(entries, len(plan.steps))
@@ -175,7 +194,8 @@ def _count_findings(plan: Plan, view: ClusterView) -> Counter[str]:
             replace(plan, verb=PlanVerb.ADD, old=None, steps=addition),
         ]
     procedures = [plan_to_runbook(part, view, "plan") for part in parts if part.steps]
-    return Counter(finding.rule for procedure in procedures for finding in lint.lint(procedure, view))
+    findings = (finding for procedure in procedures for finding in lint.lint(procedure, view))
+    return Counter(finding.rule for finding in findings if finding.level == lint.ERROR)
 
 
 MutantProgressCallback = Callable[[tuple[MutantResult, ...], int], None]
@@ -187,19 +207,70 @@ def score_plan_mutants(
     settings: GateSettings,
     stopped: StopPredicate = worker_pool.never,
     on_progress: MutantProgressCallback = lambda _found, _of: None,
+    *,
+    baseline: Subject | None = None,
+    run_limit: int = _RUN_LIMIT,
 ) -> MutationScore:
-    """Test the mutants of the plan ``subject`` within the time budget, and return the mutation score."""
-    clusters = mutant_clusters(subject)
-    total = sum(1 for _ in mutations.list_mutations(clusters[0].plan, clusters[0].view))
+    """Gate the mutants of the plan ``subject`` within the time budget, and return the mutation score.
+
+    Each mutant is gated as with ``--runs RUN_LIMIT``, and with ``--against`` if ``baseline`` is given.
+    ``settings.runs`` limits the number of mutants.
+    """
     is_expired = partial(replace(settings, should_stop=stopped).is_expired, settings.clock())
-    return collect_score(
-        subject.label,
-        evaluate_mutants(clusters, settings.jobs, settings.runs, is_expired),
-        total,
-        settings,
-        is_expired,
-        on_progress,
+    mutant_gate = _MutantGate.prepare(subject, replace(settings, should_stop=is_expired), baseline, run_limit)
+    names = mutant_gate.list_mutations()
+    results = worker_pool.ordered_map(
+        mutant_gate.evaluate, sample_mutants(names, settings.runs), settings.jobs, is_expired, max_pending=2
     )
+    score = collect_score(subject.label, filter(None, results), len(names), settings, is_expired, on_progress)
+    return replace(
+        score,
+        gated_as=describe_mutant_form(subject),
+        run_limit=run_limit,
+        baseline_name=baseline.label if baseline is not None else "",
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _MutantGate:
+    """The gate's options for the mutants of ``subject``, and its verdict on the unmutated procedure (``original``)."""
+
+    subject: Subject
+    clusters: tuple[MutantCluster, ...]
+    settings: GateSettings
+    baseline: Subject | None
+    original: GateVerdict
+
+    @classmethod
+    def prepare(cls, subject: Subject, settings: GateSettings, baseline: Subject | None, run_limit: int) -> _MutantGate:
+        clusters, limited = mutant_clusters(subject), limit_settings(settings, run_limit)
+        unmutated = build_original_subject(subject, clusters[0])
+        result = gate_plan(unmutated, replace(limited, jobs=settings.jobs), baseline=baseline)
+        if settings.jobs > 1:  # The caller's stop condition cannot be sent to a worker process.
+            limited = replace(limited, should_stop=worker_pool.is_cancelled)
+        return cls(subject, clusters, limited, baseline, GateVerdict.from_result(result))
+
+    def list_mutations(self) -> list[str]:
+        """Return the mutations that the author of a procedure could make."""
+        names = mutations.list_mutations(self.clusters[0].plan, self.clusters[0].view)
+        return [name for name in names if not is_step_code_mutation(name)]
+
+    def evaluate(self, mutation: str) -> MutantResult | None:
+        """Return the result for ``mutation``, or None if testing was stopped before it was known.
+
+        Equivalence is decided first, so that the gate gets no credit for rejecting a harmless edit.
+        """
+        default = self.clusters[0]
+        case = replace(default.case, mutation=mutation)
+        if reason := explain_equivalence(default.plan, mutation, len(default.view.labelled())):
+            result = confirm_equivalence((self.clusters, MutantResult(mutation, EQUIVALENT, reason, 0, case)))
+            if result.outcome == EQUIVALENT:
+                return result
+        mutant = build_mutant_subject(self.subject, default, mutation)
+        verdict = gate_mutant(mutant, self.settings, self.baseline, self.original)
+        if self.settings.should_stop():
+            return None
+        return MutantResult(mutation, *verdict.classify(self.original), verdict.runs, case)
 
 
 def collect_score(

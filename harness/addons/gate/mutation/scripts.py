@@ -1,30 +1,33 @@
-"""Mutate the source of a program (``ovnswap gate PROGRAM --mutants``), and test it with lint and fault-free runs."""
+"""Mutate the source of a program (``ovnswap gate PROGRAM --mutants``), and run the gate on each mutant."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from harness.addons.gate import script_campaign as as_is
 from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, RUN, SURVIVED, MutantResult
+from harness.addons.gate.mutation._verdicts import GateVerdict, limit_settings
+from harness.addons.gate.mutation.runs import EQUIVALENT, MutantResult
 from harness.addons.gate.mutation.scoring import MutantProgressCallback, MutationScore, collect_score, sample_mutants
-from harness.addons.gate.subject import Subject, lint_parsable_parts
+from harness.addons.gate.script_stages import gate_program
+from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.addons.runbooks.formats.source_file import interpreter_command
 from harness.errors import BadInput
 from harness.rehearsal.case import Case
-from harness.rehearsal.worker_pool import ordered_map
+from harness.rehearsal.worker_pool import is_cancelled, ordered_map
 from harness.util.progress import Notify, discard
 
 NO_OP_STATEMENTS = {"bash": ":", "sh": ":", "python3": "pass"}
 """The no-op statement for each interpreter."""
 SYNTAX_ERROR = re.compile(r"(?i)syntax *error|unexpected|missing separator")
+_RUN_LIMIT = 8
+"""The number of runs that the gate gets for each mutant, as with ``--runs``. Two of them are fault-free."""
 
 
 def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
@@ -65,28 +68,25 @@ def score_script_mutants(
             NO_OP_STATEMENTS.get(interpreter_command(path, subject.data.decode(errors="replace"))[0], ""),
         )
     ]
-    outcomes = ordered_map(
-        partial(_evaluate_mutant, subject, case), sample_mutants(pending, settings.runs), settings.jobs, is_expired
-    )
-    return collect_score(subject.label, outcomes, len(pending), settings, is_expired, on_progress)
+    limited = limit_settings(replace(settings, should_stop=is_expired), _RUN_LIMIT)
+    original = GateVerdict.from_result(gate_program(subject, replace(limited, jobs=settings.jobs)))
+    if settings.jobs > 1:  # The caller's stop condition cannot be sent to a worker process.
+        limited = replace(limited, should_stop=is_cancelled)
+    evaluate = partial(_evaluate_mutant, subject, case, limited, original)
+    results = ordered_map(evaluate, sample_mutants(pending, settings.runs), settings.jobs, is_expired)
+    score = collect_score(subject.label, filter(None, results), len(pending), settings, is_expired, on_progress)
+    return replace(score, gated_as="a program", run_limit=_RUN_LIMIT)
 
 
-def _evaluate_mutant(subject: Subject, case: Case, mutant: tuple[str, bytes]) -> MutantResult:
+def _evaluate_mutant(
+    subject: Subject, case: Case, settings: GateSettings, original: GateVerdict, mutant: tuple[str, bytes]
+) -> MutantResult | None:
+    """Return the result for ``mutant``, or None if testing was stopped before it was known."""
     name, data = mutant
-    rules = [Counter[str](), Counter[str]()]
-    with suppress(BadInput):
-        rules = [
-            Counter(finding.rule for finding in lint_parsable_parts(text, subject.file))
-            for text in (subject.data, data)
-        ]
-    if new_rules := rules[1] - rules[0]:
-        return MutantResult(name, LINT, ", ".join(sorted(new_rules)), 0, case)
-    for runs, moved in enumerate((False, True), 1):
-        result = as_is.Script(Path(subject.file), subject.arguments, data).run(
-            replace(case, seed=runs - 1 or None, moved=moved)
-        )
-        if SYNTAX_ERROR.search(result.output):
-            return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", runs, case)
-        if failures := result.failures or (result.stall or ())[1:]:
-            return MutantResult(name, RUN, failures[0], runs, replace(case, moved=moved))
-    return MutantResult(name, SURVIVED, "", 2, case)
+    if SYNTAX_ERROR.search(as_is.Script(Path(subject.file), subject.arguments, data).run(case).output):
+        return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", 1, case)
+    try:
+        verdict = GateVerdict.from_result(gate_program(replace(subject, data=data), settings))
+    except BadInput:  # The gate rejects a program that changes nothing as invalid input, which is not a failed verdict.
+        verdict = GateVerdict(Counter(), 1)
+    return None if settings.should_stop() else MutantResult(name, *verdict.classify(original), verdict.runs, case)

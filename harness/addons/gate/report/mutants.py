@@ -21,7 +21,11 @@ def _format_score(score: MutationScore) -> Iterator[str]:
     tested = len(score.results)
     partial = f", {tested} tested" if tested < score.total_mutants else ""
     yield f"mutants:    {score.total_mutants} for {score.label}{partial}"
-    yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs, {score.count(MONITOR)} by the monitor"
+    if score.gated_as:
+        against = f"--against {clean(score.baseline_name)}" if score.baseline_name else "no --against"
+        yield f"gated as:   {score.gated_as}, with --runs {score.run_limit} and {against}"
+    by_monitor = f", {score.count(MONITOR)} by the monitor" if score.count(MONITOR) else ""
+    yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs{by_monitor}"
     killed_by: dict[str, list[MutantResult]] = {}  # Keyed by rule, invariant or outcome.
     for result in (candidate for candidate in score.results if candidate.killed):
         killed_by.setdefault(
@@ -69,6 +73,8 @@ def mutants_data(scores: Sequence[MutationScore]) -> dict[str, Any]:
                 "tried": len(score.results),
                 "percent": round(score.percent, 2),
                 "inconclusive": score.has_too_few_mutants,
+                "runLimit": score.run_limit,
+                "against": score.baseline_name or None,
                 "counts": {method: score.count(method) for method in (LINT, RUN, MONITOR, EQUIVALENT, SURVIVED)},
                 "fates": [
                     {"mutation": result.mutation, "how": result.outcome, "by": result.reason, "runs": result.runs}
