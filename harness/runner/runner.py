@@ -325,6 +325,8 @@ class Runner:
                         "clients write to both clusters",
                     )
                     raise StepFailed(seen, why=why, todo=self._blocking_finding_advice())
+            else:
+                step.finish(self._executor, view)
             last = waiting or ""
             return waiting is None
 

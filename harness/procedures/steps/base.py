@@ -1,7 +1,7 @@
 """The base class for steps. A step is one operator action, with its commands, checks and rollback.
 
 Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
-cluster. Only :meth:`Step.act` and :meth:`Step.tend` access the cluster.
+cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access the cluster.
 """
 
 from __future__ import annotations
@@ -197,6 +197,9 @@ class Step:
         The runner calls this each time that it checks for completion, so an action that had no effect is tried again.
         An exception ends the wait.
         """
+
+    def finish(self, executor: Executor, view: ClusterView) -> None:
+        """Perform any action that must wait until the step is complete. ``view`` is the view that showed this."""
 
     def impact(self, forecast: Forecast) -> Impact:
         """Return the forecast quorum state during and after the step."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
@@ -223,6 +223,25 @@ class Remove(Removal, Goal):
 
     def pending(self, view: ClusterView) -> str | None:
         return health.removed_everywhere(view, self.database, self.address, ignore=self._find_ignored_hosts(view))
+
+    def finish(self, executor: Executor, view: ClusterView) -> None:
+        """Transfer the leadership of nb if the kick has left it with a new node that the active ovn-northd may lack.
+
+        Any ovn-northd that lists the leader of sb can hold the lock, and copies nothing unless it also lists the leader
+        of nb. An earlier transfer could drop the uncommitted kick.
+        """
+        leaders = find_leader_hosts(view)
+        if (
+            self.database is not Database.NB
+            or len(leaders) < len(DATABASES)
+            or health.leader_problems(view, Database.NB)
+        ):
+            return
+        lists = [
+            nb_leader.node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address != self.address
+        ]
+        if any(leaders[Database.SB] in listed and leaders[Database.NB] not in listed for listed in lists):
+            request_transfer(executor, view, Database.NB)
 
 
 @dataclass(frozen=True)

@@ -148,7 +148,7 @@ def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, mo
         codes.append(operators.type("apply", "remove", "kube-ovn-control-plane2", "--yes", *journal).exit_code)
         assert store.version == before
 
-    monkeypatch.setattr(operate, "replan", lambda *args: second() or plan(*args))
+    monkeypatch.setattr(operate, "replan", lambda *args, **options: second() or plan(*args, **options))
     for change in ("scale", "label_node"):
         operators.before(change, second)
     first = operators.type("apply", "remove", "kube-ovn-control-plane3", "--yes", "--no-writes")
