@@ -16,6 +16,7 @@ from harness.report.rehearsal_text import replay_command
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import labeled, mentions
+from tests.support.paths import TRANSCRIPTS_DIR
 
 
 def test_estimate_divides_runs_among_workers() -> None:
@@ -53,3 +54,14 @@ def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
     assert command[:4] == ["ovnswap", "rehearse", "remove", OLD_NODE]
     assert command.count("--runs") == 1
     assert int(command[-1]) > 500
+
+
+@pytest.mark.slow
+def test_report_has_identity_date_and_assumptions_of_cluster_file(tmp_path: Path) -> None:
+    cluster = str(TRANSCRIPTS_DIR / "clusters" / "version-1.txt")
+    result = ovnswap("rehearse", "remove", OLD_NODE, cluster, "--runs", "1", "--jobs", "1", "--report", str(tmp_path))
+    top = Reader((tmp_path / "report.html").read_text().partition("<h2>")[0]).text
+    assert mentions(top, "2026-11-24 09:30", "26b37dad-1b2d-54d9-84b5-22cd726bb4e6", "1.27")
+    assumptions = [line.removeprefix("assumed: ") for line in result.stderr.splitlines() if line.startswith("assumed")]
+    assert assumptions
+    assert all(assumption in top for assumption in assumptions)

@@ -135,7 +135,7 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
         if not result.runs:
             return
         yield "plan digest", result.digest
-        yield "clusters", str(len(result.variants))
+        yield "clusters tested", f"{result.tested_variant_count} of {len(result.variants)}"
         yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
         total, *counts = _count_runs(result.stages)
         outcomes = (f"{count} {name}" for name, count in zip(_OUTCOMES, counts, strict=True) if count)

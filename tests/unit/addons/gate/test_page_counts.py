@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
+from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import format_gate_report
 from harness.addons.gate.result import GateResult, StageResult, compute_metrics
 from harness.addons.gate.subject import Subject
-from tests.support.messages import mentions
+from tests.support.messages import labeled, mentions
 
 
 def build_result(*stages: StageResult) -> GateResult:
@@ -22,6 +26,18 @@ def test_stage_table_accounts_for_every_run_in_verdict() -> None:
     assert counts == [[3, 3, 0, 0, 0], [20, 14, 0, 2, 4], [23, 17, 0, 2, 4]]
     assert mentions(page.summary, "17")
     assert page.lab_label == "simulated"
+
+
+@pytest.mark.slow
+def test_reports_count_only_clusters_that_had_run() -> None:
+    result = gate_plan(Subject("guarded:remove", "remove", "guarded"), GateSettings(runs=1, jobs=1, max_real_replays=0))
+    runs = sum(stage.total_runs for stage in result.stages)
+    assert 1 <= result.tested_variant_count <= runs < len(result.variants)
+    facts = dict(gate_page([result]).facts)
+    assert facts["clusters tested"] == f"{result.tested_variant_count} of {len(result.variants)}"
+    assert facts["runs"].startswith(f"{runs} (")
+    (tested,) = labeled("\n".join(format_gate_report([result])), "tested")
+    assert f"on {result.tested_variant_count} cluster" in tested
 
 
 def test_gate_without_runs_is_not_labeled_as_simulated() -> None:
