@@ -100,6 +100,8 @@ class CauseFinder:
                 return f"{action.what}d the rollout of {first}"
             case "scale":
                 return f"scaled {first} to {action.arguments[1]}"
+            case "patch_rollout" if len(action.arguments) > 1:
+                return f"set minReadySeconds of {first} to {action.arguments[1]}"
             case "delete_pod":
                 return f"deleted the pod on {_node_of_deleted_pod(action) or first}"
             case "delete_pods":
@@ -166,21 +168,26 @@ class CauseFinder:
 
     # -- Stopped servers --
 
-    def explain_down_member(self, until: float) -> Cause | None:
-        """Return why a member was not running at the time ``until``, or None if all members were running."""
+    def explain_down_member(self, until: float, departing: str) -> Cause | None:
+        """Return why a member was not running at the time ``until``, or None if all members were running.
+
+        ``departing`` is the address that the procedure removes, or "".
+        """
         for database in DATABASES:
             history = self._history(database, until)
             for host in sorted(set(history[-1].members) - history[-1].running) if history else ():
                 cause = self._explain_stop(history, host)
                 still_down = until, f"the {database} member on {self._name(host)} was still not running"
                 cause = replace(cause, events=(*cause.events, still_down), remedy=remedies.KEEP_MEMBER_STARTABLE)
+                if cause.change is not None and cause.change.action.what == "kick":
+                    return replace(cause, remedy=remedies.KICK_FROM_BOTH)
+                if host == departing:  # Stopping its pod is correct, so the change that did so is not the mistake.
+                    return replace(cause, change=None, remedy=remedies.KICK_DEPARTING)
                 return self._add_start_obstacle(cause, self._name(host), until)
         return None
 
     def _add_start_obstacle(self, cause: Cause, node: str, until: float) -> Cause:
         """Return why the member on ``node`` could not start again, if that is known. Otherwise, return ``cause``."""
-        if cause.change is not None and cause.change.action.what == "kick":
-            return replace(cause, remedy=remedies.KICK_FROM_BOTH)
         label = self.find_last_change(until, lambda act: act.what == "label_node" and act.arguments[0] == node)
         if label is None or label.action.arguments[2] is not None or cause.fault:
             return cause

@@ -42,6 +42,7 @@ class FailureExplainer:
         self._samples = observer.monitor.get_property(WorstMargin).samples
         self._causes = CauseFinder(observer.lab, self._trace, self._samples, observer.last)
         self._ended = max(observer.monitor.context.at or 0.0, observer.last.at if observer.last is not None else 0.0)
+        self._departing = observer.monitor.context.leaves
         self._names_step_classes = names_step_classes
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
@@ -98,7 +99,7 @@ class FailureExplainer:
         if stop.step is None:
             problem = f"the plan was refused before its first step: {stop.error.seen}"
             return Explanation(problem, fix=stop.error.todo)
-        cause = self._causes.explain_down_member(stop.at)
+        cause = self._causes.explain_down_member(stop.at, self._departing)
         if cause is None and stop.view is not None:
             cause = self._causes.explain_pending_pod(stop.view)
         if cause is None:
@@ -112,7 +113,7 @@ class FailureExplainer:
     def _explain_end_state(self, problem: str) -> Explanation:
         faults = self._causes.list_faults(self._ended)
         setter = find_tag(problem, SetBy)
-        cause = self._causes.explain_down_member(self._ended)
+        cause = self._causes.explain_down_member(self._ended, self._departing)
         if cause is None and setter is not None:
             cause = self._explain_leftover(setter)
         if cause is None:

@@ -31,6 +31,7 @@ SCALE_IN = Remedy(
 DELETE_FILES_LAST = Remedy("delete a node's files only after it has left both databases", "Remove, ClearFiles")
 KEEP_MEMBER_STARTABLE = Remedy("a member needs its label, a replica and its address in NODE_IPS until it is kicked")
 KICK_FROM_BOTH = Remedy("a kick ends the pod's other server too, so kick the member from nb and sb in a row", "Remove")
+KICK_DEPARTING = Remedy("kick the departing member from nb and sb before any step that needs all members", "Remove")
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
 RESUME_AFTER_FAULT = Remedy("make sure that a rerun can continue from the state in which the fault left the cluster")

@@ -210,3 +210,11 @@ def test_gate_headline_of_stuck_run_names_step() -> None:
 def test_explanation_names_edited_step_of_generated_procedure(seed) -> None:
     run = run_edited(seed)
     assert run.summary.explanation.causing_step.number == run.edited
+
+
+@pytest.mark.slow
+def test_missing_kick_is_not_blamed_on_step_that_stopped_departing_pod() -> None:
+    run = run_edited(1041)
+    assert run.summary.explanation.causing_step is None
+    assert run.summary.explanation.stopped_step.number == run.effective
+    assert run.summary.explanation.fix.startswith("kick the departing member")
