@@ -63,3 +63,13 @@ def test_example_resumes_after_old_node_is_lost(last_title):
         scenario.power_off(cluster, B)
 
         assert_procedure_finishes(cluster, "remove", B)
+
+
+def test_example_removes_member_whose_node_object_is_deleted():
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=TODAY))) as cluster:
+        address = cluster.view().node(B).address
+        scenario.power_off(cluster, B)
+        cluster.delete_node(B)
+        cluster.sleep(120)
+
+        assert_procedure_finishes(cluster, "remove", address)
