@@ -57,6 +57,10 @@ def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> _Sect
         f"{source} Each worst case is the longest time in the runs below. It depends on how long the fault lasts, "
         f"and on the simulated operator, who waits {RETRY_DELAY:.0f} s before each retry."
     )
+    if "node-loss" in rehearsal.troubles:
+        note += " The lab restores a lost node before the second attempt, so a real outage can last longer."
+    if rehearsal.exposure is not None and rehearsal.exposure.is_permanent:
+        note += " Fault tolerance does not return after this change, so that time is counted until each run ends."
     if tally.exempt_runs:
         note += f" The worst cases leave out {count_noun(tally.exempt_runs, 'exempt run')}."
     tables = Table("Effect on the databases", headings, rows, note=note), _runs_table(rehearsal)

@@ -14,6 +14,7 @@ from harness.report.page import Table
 from harness.report.page.document import _Section
 from harness.report.rehearsal_text import _describe_gaps, describe_coverage
 from harness.report.text import describe_checks
+from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -72,5 +73,6 @@ def _exempt_runs_table(rehearsal: Rehearsal) -> Table:
     for failure in rehearsal.tally.attributed_failures:
         names = dict.fromkeys(name for key in failure.fault_counts for name in key.split(", "))
         faults = "; ".join(f"{name} ({describe_fault(name)})" for name in names)
-        rows.append((str(failure.count), faults, clean(failure.words), clean(failure.attribution_reason)))
-    return Table("Exempt runs", ("runs", "faults", "damage", "why they are exempt"), tuple(rows))
+        damage = format_violation(failure.shortest_run.reasons[1])  # The first reason is the exemption.
+        rows.append((str(failure.count), faults, damage, clean(failure.attribution_reason)))
+    return Table("Exempt runs", ("runs", "faults", "example of the damage", "why they are exempt"), tuple(rows))

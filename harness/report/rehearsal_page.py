@@ -61,7 +61,9 @@ def rehearsal_page(
     fault_free = fault_free or single_run.run(rehearsal.case)
     runs = list(_failure_runs(rehearsal, recordings))
     if baseline is not None:
-        shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options))
+        # The timeline of a successful recovery also shows an outage, so only the verdict decides whether it failed.
+        heading = fault_free.verdict.value, "wrong" if fault_free.has_failed else "good"
+        shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options), heading)
         runs.append(ReportRun("Baseline run without faults", (shown,)))
     other_failures = _other_failures_table(rehearsal, len(recordings))
     return Page(

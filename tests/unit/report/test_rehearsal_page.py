@@ -72,7 +72,8 @@ def build_page(
         exposure=Exposure((ExposedStep(9, "roll pod 1", 37.0),), False, 3, 5),
     )
     recordings = [recording() for _ in tally.failures]
-    return rehearsal_page(replace(rehearsal, **changes), recordings, fault_free=fault_free, origin=origin)  # type: ignore[arg-type]
+    rehearsal = replace(rehearsal, **changes)  # type: ignore[arg-type]
+    return rehearsal_page(rehearsal, recordings, baseline=recording(), fault_free=fault_free, origin=origin)
 
 
 def section_text(page: Page, title: str) -> str:
@@ -152,14 +153,15 @@ def test_failure_is_linked_before_results() -> None:
     failed = build_page(runs=(faulty_run("9:during:crash@ams-1", verdict=Verdict.UNSAFE, reasons=("P2: rows lost",)),))
     top = Reader(render(failed).partition("<h2>")[0])
     assert failed.verdict == "failed"
-    assert "#run-1" in [link["href"] for link in top.named("a")]
+    # The second timeline is the fault-free run. It shows an outage, as a recovery does, but it did not fail.
+    assert [link["href"] for link in top.named("a")] == ["#runs", "#run-1"]
     assert "rows lost" in top.text
 
 
 def test_page_shows_markup_in_input_as_text() -> None:
-    markup = "<img src=x>`ovnswap <b>`"
+    markup = "<img src=x>`ovnswap <u>`"
     exempt = faulty_run("4:before:wipe@ams-2", verdict=Verdict.LAID, reasons=(f"why {markup}", f"damage {markup}"))
     options = ReplayArguments("remove ams-3", (f"file {markup}",), command_line=f"command {markup}")
     html = Reader(render(build_page((exempt,), LabOrigin(None, (f"assumed {markup}",)), options=options)))
-    assert not html.named("img") + html.named("b")
+    assert not html.named("img") + html.named("u")
     assert all(f"{place} {markup}" in html.text for place in ("why", "damage", "file", "command", "assumed"))
