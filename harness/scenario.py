@@ -65,6 +65,12 @@ REPLICATION_DELAY = 5.0
 Heartbeats are under 2 s apart.
 """
 
+_MIN_WRITES = 11
+"""The number of writes that nb must acknowledge for the checks of :func:`assert_end` to be meaningful."""
+
+_NORMAL_STALL = 5.0
+"""The longest write stall, in seconds on the executor's clock, that one leader election normally causes."""
+
 ClusterFactory = Callable[..., LabExecutor]
 T = TypeVar("T")
 
@@ -169,6 +175,11 @@ class ScenarioExecutor(MonitoredExecutor):
     def _explain_quorum_loss(self) -> Explanation:
         assert self._explainer is not None
         self._explanation = self._explainer.explain_first_quorum_loss()
+        return self._explanation
+
+    def _explain_stall(self, history: History) -> Explanation:
+        assert self._explainer is not None
+        self._explanation = self._explainer.explain_stall(history)
         return self._explanation
 
     def _build_timeline(self) -> Recording:
@@ -408,8 +419,22 @@ def assert_end(outcome: Outcome) -> None:
             explanation = outcome._session._explain(during_run, lines)
             lines = [*explanation.lines(), "", "all violations:", *(f"  {line}" for line in lines)]
         raise AssertionError("\n".join(lines))
-    assert len(outcome.history.acknowledged(Database.NB)) > 10, "nb acknowledged too few writes to check anything"
+    if len(outcome.history.acknowledged(Database.NB)) < _MIN_WRITES:
+        raise AssertionError(_explain_too_few_writes(outcome))
     assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"
+
+
+def _explain_too_few_writes(outcome: Outcome) -> str:
+    """Explain the write stall that kept the client from writing, or else how to make the run longer."""
+    history = outcome.history
+    count, seconds = len(history.acknowledged(Database.NB)), history.stopped - history.started
+    problem = f"nb acknowledged too few writes to check anything: {count} in {seconds:.0f} s, minimum {_MIN_WRITES}"
+    if outcome._session is not None and outcome.stall() > _NORMAL_STALL:
+        return "\n".join([*outcome._session._explain_stall(history).lines(), "", f"as a result, {problem}"])
+    return (
+        f"{problem} (the client writes once per second) -> make the run longer: pass pace=scenario.CAREFUL_PACE to "
+        "swap, or append steps.Sleep(15) to the plan in this test"
+    )
 
 
 def assert_quorum_never_lost(outcome: Outcome) -> None:

@@ -66,10 +66,16 @@ def _convergence_problems(view: ClusterView, database: Database) -> list[str]:
 
 
 class Terminates(Invariant):
-    """Checks that the procedure completes or is refused. A refusal is only acceptable if nb and sb have a leader."""
+    """Checks that the procedure completes or is refused. A refusal is only acceptable if nb and sb have a leader.
+
+    The gate checks the limit on write stalls itself, so a long stall does not change the verdict of a single run.
+    """
 
     id = "L2"
-    statement = "A procedure either completes, or is refused with a reason while both databases have a leader."
+    statement = (
+        "A procedure either completes, or is refused with a reason while both databases have a leader. "
+        "The gate also requires that writes never stop for more than 18 s in a fault-free run."
+    )
     source = "ovnswap's own requirement"
     grade = Grade.ORDER
 

@@ -39,6 +39,7 @@ from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import (
     CONVERGENCE_TIMEOUT,
     FAILING_VERDICTS,
+    MAX_STALL_SECONDS,
     Oracle,
     Verdict,
     departing_and_joining_nodes,
@@ -128,6 +129,8 @@ class RunSummary:
     """Whether nb or sb had no quorum at the end, or regained it only because the lab undid a permanent fault."""
     explanation: Explanation | None = None
     """The explanation of a failed run. A refused run has one if its event log was kept."""
+    stall_explanation: Explanation | None = None
+    """The explanation of a write stall above the gate's limit, if the run had no fault and otherwise passed."""
 
     @property
     def has_failed(self) -> bool:
@@ -408,6 +411,7 @@ class RehearsalRun:
         assert self._history is not None, "the run must finish before it is summarized"
         nb, sb = (self._history.longest_stall(database) for database in (Database.NB, Database.SB))
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
+        has_long_stall = verdict is Verdict.DONE and not self._case.hits and max(nb, sb) > MAX_STALL_SECONDS
         return RunSummary(
             case=self._case,
             verdict=verdict,
@@ -428,13 +432,17 @@ class RehearsalRun:
             ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
             explanation=self._explain(reasons) if needs_explanation else None,
+            stall_explanation=self._create_explainer().explain_stall(self._history) if has_long_stall else None,
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:
         observer = self._oracle.observer
         violations = [violation for violation in observer.monitor.violations if str(violation) in reasons]
-        explainer = FailureExplainer(observer, names_step_classes=is_python_procedure(self._case.wanted.procedure))
-        return explainer.explain(violations, reasons)
+        return self._create_explainer().explain(violations, reasons)
+
+    def _create_explainer(self) -> FailureExplainer:
+        is_python = is_python_procedure(self._case.wanted.procedure)
+        return FailureExplainer(self._oracle.observer, names_step_classes=is_python)
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
         lab_events = getattr(self._lab, "told", None)

@@ -136,6 +136,8 @@ class Observer:
         """Forward ``view`` to the monitor, after forwarding all faults and Raft events that preceded it."""
         self.catch_up()
         self.last = view
+        if self.trace is not None:
+            self.trace.record_poll(view)
         self.monitor.observe(view, tells_raft=not self._has_ordered_events)
 
     def current_view(self) -> ClusterView:

@@ -40,6 +40,7 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, lint
 from harness.cluster import Versions
+from harness.cluster._explanation import Explanation
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
@@ -139,7 +140,17 @@ def gate_plan(
         skipped_variants=tuple(skipped),
         failures=failures,
         exposures=find_exposures(runs.all_runs),
+        long_stall_explanation=_explain_long_stall(subject, runs.all_runs),
     )
+
+
+def _explain_long_stall(subject: Subject, runs: Sequence[StageRun]) -> Explanation | None:
+    """Return the explanation of the longest stall above the limit, with the lines and node names of the user's file."""
+    if (longest := find_long_stall(runs)) is None:
+        return None
+    variant, summary = longest
+    stall = FailureMode(summary.verdict, "", 1, (), 1, variant, replace(summary, explanation=summary.stall_explanation))
+    return _rename_nodes(subject, add_step_locations(subject, stall), record=False).shortest_run.explanation
 
 
 def _name_ovs_bugs(

@@ -11,6 +11,7 @@ from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
+from harness.cluster._explanation import Explanation
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
@@ -19,6 +20,7 @@ from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_inter
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
+from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "nothing"
@@ -57,7 +59,7 @@ class FailureMode:
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
     release: str = ""
-    """The Kube-OVN release to which the failure is specific, or "".
+    """The only Kube-OVN release on which the failure was seen, or "". Other releases may be affected too.
 
     It is set only for a release whose leader checker can delete a database, and only if all failed runs used it.
     """
@@ -169,6 +171,8 @@ class GateResult:
     """The steps of a plan during which a single failure costs quorum, for each cluster size that has such steps."""
     tested_variant_count: int = 0
     """The number of clusters that had at least one run. A small budget may not reach all ``variants``."""
+    long_stall_explanation: Explanation | None = None
+    """The explanation of the stall that ``long_stall_description`` describes."""
 
     @property
     def coverage_level(self) -> str:
@@ -323,8 +327,9 @@ def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) 
     if (longest := find_long_stall(runs)) is None:
         return ""
     shape, seconds = longest[0], max(longest[1].stalls)
+    delays = " with random delays" if longest[1].case.source != ScheduleSource() else ""
     return (
-        f"L2: writes stop for {seconds:.0f} s in a fault-free run (limit: "
+        f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
         f"{MAX_STALL_SECONDS:.0f} s) on {shape.description}"
     )
 

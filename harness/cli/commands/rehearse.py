@@ -59,6 +59,7 @@ from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
+from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.util.signals import block_signals
 
 if TYPE_CHECKING:
@@ -498,6 +499,10 @@ def _run_once(
     fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
+    if summary.stall_explanation is not None and case.wanted.verb in MEMBERSHIP_VERBS and not case.wanted.accept_stall:
+        print_message("note: the run passed, but its write stall would fail the gate (L2)")
+        for line in summary.stall_explanation.lines():
+            print_message(line)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:

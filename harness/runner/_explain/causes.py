@@ -9,11 +9,13 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster._pod_stops import PodStop, StopReason, read_pod_stops
 from harness.cluster._quorum import QuorumSample
 from harness.cluster.faults import CLEARING_FAULTS, FaultKind
+from harness.cluster.names import CONTROLLER
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
 from harness.invariants.procedure import kicked_host
 from harness.runner._explain import remedies
 from harness.runner._explain.remedies import Remedy
+from harness.runner._explain.stalls import Stall
 from harness.runner._explain.trace import Change, RunTrace
 from harness.util.phrases import count_noun
 
@@ -21,6 +23,9 @@ Event = tuple[float, str]
 
 REPORTING_DELAY = 1.0
 """The seconds on the executor's clock by which the kubelet may notice an exit after the servers have stopped."""
+
+STALL_ONSET = 3.0
+"""The seconds on the executor's clock after the last acknowledged write within which a stall's cause occurs."""
 
 _HARMLESS_FAULTS = (*CLEARING_FAULTS, FaultKind.KEEP_COPY)
 _TEMPLATE_METHODS = ("set_env", "restart_rollout")
@@ -54,6 +59,7 @@ class CauseFinder:
         self._changes = trace.changes
         self._started = trace.started
         self._interference = trace.interference
+        self._unlisted_leaders = trace.unlisted_leaders
         self._samples = samples
         self._pod_stops = read_pod_stops(lab)
         views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
@@ -98,6 +104,8 @@ class CauseFinder:
                 return f"restarted the rollout of {action.arguments[1]}"
             case "pause" | "resume":
                 return f"{action.what}d the rollout of {first}"
+            case "move_leadership":
+                return f"asked the {first} leader to transfer leadership"
             case "scale":
                 return f"scaled {first} to {action.arguments[1]}"
             case "patch_rollout" if len(action.arguments) > 1:
@@ -165,6 +173,45 @@ class CauseFinder:
 
     def _find_kick(self, database: Database, host: str, until: float) -> Change | None:
         return self.find_last_change(until, lambda act: act.database is database and _is_kick_of(act, host))
+
+    # -- Write stalls --
+
+    def explain_stall(self, stall: Stall) -> Cause:
+        """Return the quorum loss, the unlisted leader or the stopped server that caused ``stall``."""
+        history = self._history(stall.database, stall.end)
+        loss = next((sample for sample in history if sample.at >= stall.start and sample.margin < 0), None)
+        if loss is not None:
+            cause = self.explain_quorum_loss(loss)
+            events = (*cause.events, (loss.at, f"{loss.database} lost quorum"))
+            return replace(cause, events=events, remedy=cause.remedy or remedies.SHORTEN_STALL)
+        trigger = self._find_stall_trigger(stall)
+        unlisted = next(((at, node) for at, node in self._unlisted_leaders if stall.start < at < stall.end), None)
+        if unlisted is None or stall.database is not Database.NB:
+            return replace(trigger, remedy=None if trigger.fault else remedies.SHORTEN_STALL)
+        at, node = unlisted
+        events = (*trigger.events, (at, f"the nb leader was {node}, which OVN_DB_IPS of {CONTROLLER} did not list"))
+        update = self.find_last_change(stall.end, lambda act: act.what == "set_env" and act.arguments[1] == CONTROLLER)
+        if update is not None:
+            events = (*events, self.describe(update))
+        return replace(trigger, events=events, remedy=remedies.UPDATE_CLIENTS_FIRST)
+
+    def _find_stall_trigger(self, stall: Stall) -> Cause:
+        """Return the leadership transfer or the stopped server that started ``stall``, or else the earlier events."""
+        onset = stall.start + STALL_ONSET
+        transfer = self.find_last_change(
+            onset, lambda act: act.what == "move_leadership" and act.database is stall.database
+        )
+        if transfer is not None and transfer.action.at >= stall.start - STALL_ONSET:
+            return Cause(transfer, events=(self.describe(transfer),))
+        history = self._history(stall.database, onset)
+        for index, sample in enumerate(history[1:], 1):
+            stopped = sorted(history[index - 1].running - sample.running)
+            if stopped and sample.at >= stall.start:
+                kick = None if stopped[0] in sample.members else self._find_kick(stall.database, stopped[0], sample.at)
+                if kick is not None:
+                    return Cause(kick, events=(self.describe(kick),))
+                return self._explain_stop(history[: index + 1], stopped[0])
+        return Cause(events=(*self.list_faults(onset), *self.list_recent_changes(onset, 2)))
 
     # -- Stopped servers --
 

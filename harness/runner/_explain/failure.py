@@ -8,14 +8,19 @@ from dataclasses import replace
 from harness.cluster import Database
 from harness.cluster._explanation import Explanation, format_clock
 from harness.cluster._quorum import QuorumSample
+from harness.cluster.addresses import split_list
+from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import SetBy
 from harness.errors import WaitTimeout
 from harness.invariants import Violation
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, WorstMargin
+from harness.procedures.steps import ClearFiles
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import Cause, CauseFinder, Event
-from harness.runner._explain.trace import RunTrace, Stop
+from harness.runner._explain.remedies import Remedy
+from harness.runner._explain.stalls import find_longest_stall
+from harness.runner._explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
 from harness.util.tagged_text import find_tag
 
@@ -43,6 +48,7 @@ class FailureExplainer:
         self._causes = CauseFinder(observer.lab, self._trace, self._samples, observer.last)
         self._ended = max(observer.monitor.context.at or 0.0, observer.last.at if observer.last is not None else 0.0)
         self._departing = observer.monitor.context.leaves
+        self._joining = observer.monitor.context.comes
         self._names_step_classes = names_step_classes
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
@@ -59,6 +65,14 @@ class FailureExplainer:
     def explain_first_quorum_loss(self) -> Explanation:
         """Explain the first quorum loss, even if it is exempt. The run must have had one."""
         return self._explain_quorum_loss(next(sample for sample in self._samples if sample.margin < 0))
+
+    def explain_stall(self, history: History) -> Explanation:
+        """Explain the longest write stall in ``history``."""
+        stall = find_longest_stall(history)
+        cause = self._causes.explain_stall(stall)
+        started = [step for at, step in self._trace.steps if at <= stall.start + WRITE_INTERVAL]
+        during = f", after the start of step {started[-1].number} ({started[-1].step.title})" if started else ""
+        return self._assemble(f"{stall}{during}", cause)
 
     def list_faults(self) -> list[Event]:
         """Return the faults that were injected during the run."""
@@ -107,7 +121,11 @@ class FailureExplainer:
             cause = Cause(events=tuple(events), remedy=remedies.ESTABLISH_CONDITION)
         faults = self._causes.list_faults(stop.at)
         if faults:
-            cause = replace(cause, events=(*faults, *cause.events), remedy=remedies.RESUME_AFTER_FAULT)
+            last = self._trace.stops[-1].step
+            is_clearing = last is not None and isinstance(last.step, ClearFiles) and last.step.address == self._joining
+            has_joined = any(self._joining in sample.members for sample in self._samples)
+            remedy = remedies.KEEP_NEW_FILES if is_clearing and has_joined else remedies.RESUME_AFTER_FAULT
+            cause = replace(cause, events=(*faults, *cause.events), remedy=remedy)
         return self._add_stops(self._assemble("", cause), since=stop.at)
 
     def _explain_end_state(self, problem: str) -> Explanation:
@@ -146,10 +164,22 @@ class FailureExplainer:
             other_cause = cause.change.action.actor
         fix = ""
         if cause.remedy is not None:
-            has_steps = self._names_step_classes and cause.remedy.steps
-            fix = f"{cause.remedy.text} (see {cause.remedy.steps})" if has_steps else cause.remedy.text
+            remedy = self._adapt_to_joining_node(cause.remedy, cause.change) if self._joining else cause.remedy
+            fix = remedy.format_for_python() if self._names_step_classes else remedy.text
         reference = step.reference if step is not None else None
         return Explanation(problem, reference, other_cause, select_events(cause.events), fix=fix)
+
+    def _adapt_to_joining_node(self, remedy: Remedy, change: Change | None) -> Remedy:
+        """Return the fix for a procedure that adds a node. ``remedy`` is the general fix for ``change``."""
+        if change is not None and remedy == remedies.DELETE_FILES_LAST:
+            node = change.action.view.node(str(change.action.arguments[0]))
+            if node is not None and node.address == self._joining:
+                return remedies.KEEP_NEW_FILES
+        if change is not None and remedy == remedies.FOR_END_STATE["set_env"]:
+            addresses = split_list(str(change.action.arguments[-1]))
+            if addresses.count(self._joining) > 1:
+                return remedies.LIST_ADDRESS_ONCE
+        return remedy if self._departing else remedies.FOR_ADDITION.get(remedy, remedy)
 
     def _add_stops(self, explanation: Explanation, since: float) -> Explanation:
         """Add the first step that did not finish after the time ``since``, and summarize the later attempts."""

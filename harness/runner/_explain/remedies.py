@@ -6,11 +6,25 @@ from typing import NamedTuple
 
 
 class Remedy(NamedTuple):
-    """A fix, and the step classes with which a Python procedure can apply it."""
+    """A fix, and the step classes with which a Python procedure can apply it.
+
+    ``section`` is the heading in :data:`PROCEDURE_GUIDE` that has the details for a Python procedure.
+    """
 
     text: str
     steps: str = ""
+    section: str = ""
 
+    def format_for_python(self) -> str:
+        """Return the fix with its references for the author of a Python procedure."""
+        section = f'"{self.section}" in {PROCEDURE_GUIDE}' if self.section else ""
+        references = "; ".join(filter(None, (self.steps, section)))
+        return f"{self.text} (see {references})" if references else self.text
+
+
+PROCEDURE_GUIDE = "docs/how-to/write-a-procedure.md"
+ADDITION_SECTION = "A complete addition"
+RESUME_SECTION = "Make it resumable"
 
 RESTART_BEFORE_KICK = Remedy(
     "restart the pods one at a time while all three voters exist, and kick afterwards", "PauseRollout, RollNextPod"
@@ -34,7 +48,44 @@ KICK_FROM_BOTH = Remedy("a kick ends the pod's other server too, so kick the mem
 KICK_DEPARTING = Remedy("kick the departing member from nb and sb before any step that needs all members", "Remove")
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
-RESUME_AFTER_FAULT = Remedy("make sure that a rerun can continue from the state in which the fault left the cluster")
+RESUME_AFTER_FAULT = Remedy(
+    "make sure that a rerun can continue from the state in which the fault left the cluster", section=RESUME_SECTION
+)
+KEEP_NEW_FILES = Remedy(
+    "clear the new node's files only before its servers first start, and omit that step on a rerun if they have",
+    "ClearFiles",
+    RESUME_SECTION,
+)
+LIST_ADDRESS_ONCE = Remedy(
+    "append the new address only if the list does not have it, because a rerun sees the updated list",
+    section=RESUME_SECTION,
+)
+UPDATE_CLIENTS_FIRST = Remedy(
+    "clients write only through the leader, so update the clients first: OVN_DB_IPS of kube-ovn-controller must list "
+    "every member before an ovn-central pod restarts",
+    "SetEnv, AwaitClients",
+    ADDITION_SECTION,
+)
+SHORTEN_STALL = Remedy(
+    "restart one member at a time, wait for a leader after each restart or kick, and keep every member in OVN_DB_IPS",
+    "RollNextPod, AwaitInOrder, AwaitClients",
+)
+
+_ADDITION_ORDER = (
+    "pause the rollout, label the node, scale up, wait for the new pod, set NODE_IPS, update the clients, and then "
+    "replace one pod at a time"
+)
+_ADDITION_STEPS = "PauseRollout, AwaitPodOn, RollNextPod"
+
+FOR_ADDITION = {
+    ADD_VOTER_FIRST: Remedy(
+        f"two voters cannot tolerate a restart, so the new node must join first: {_ADDITION_ORDER}",
+        _ADDITION_STEPS,
+        ADDITION_SECTION,
+    ),
+    ROLL_ONE_POD: Remedy(_ADDITION_ORDER, _ADDITION_STEPS, ADDITION_SECTION),
+}
+"""The fix that replaces a general one if the procedure only adds a node."""
 
 BY_METHOD = {
     "set_env": ROLL_ONE_POD,
@@ -54,6 +105,10 @@ BY_PROPERTY = {
     "P5": DELETE_FILES_LAST,
     "P6": Remedy("kick a node's old server and set NODE_IPS before a server with new files starts on it"),
     "P7": Remedy("wait until the new member is a voter in nb and sb before you continue", "AwaitInOrder"),
+    "P8": Remedy(
+        "confirm the members in the last step, so that the run does not report success if one is missing or was kicked",
+        "ConfirmEnd",
+    ),
     "P10": Remedy("raise NothingToDo if the change is complete, or use only steps that a rerun skips"),
     "P14": Remedy("keep a copy of the surviving database until every member serves its rows"),
     "P15": Remedy("remove the member from both databases before you delete its node", "Remove"),

@@ -10,7 +10,11 @@ from harness.cluster._explanation import StepReference
 from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
 from harness.procedures.steps import Step
+from harness.runner._explain.stalls import find_unlisted_leader
 from harness.runner.runner import Progress, ProgressCallback
+
+LEADER_CHECK_INTERVAL = 2.0
+"""The minimum seconds on the executor's clock between two checks for an unlisted leader. The limit saves CPU time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +58,8 @@ class RunTrace:
 
     Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``interference`` has the time and
     description of each injected fault that affects the operator instead of a node. ``has_finished`` is true if the last
-    attempt ran to the end of its plan.
+    attempt ran to the end of its plan. ``unlisted_leaders`` has the time and node of each poll at which the write
+    clients did not list nb's leader.
     """
 
     def __init__(self, started: float) -> None:
@@ -62,7 +67,10 @@ class RunTrace:
         self.changes: list[Change] = []
         self.stops: list[Stop] = []
         self.interference: list[tuple[float, str]] = []
+        self.steps: list[tuple[float, StartedStep]] = []
+        self.unlisted_leaders: list[tuple[float, str]] = []
         self.has_finished = False
+        self._next_leader_check = started
         self._attempt = -1
         self._step: StartedStep | None = None
 
@@ -75,10 +83,18 @@ class RunTrace:
         def record_progress(progress: Progress) -> None:
             if progress.kind == "started":
                 self._step = StartedStep(progress.number, progress.step, self._attempt)
+                self.steps.append((progress.at, self._step))
             if watch is not None:
                 watch(progress)
 
         return record_progress
+
+    def record_poll(self, view: ClusterView) -> None:
+        if view.at < self._next_leader_check:
+            return
+        self._next_leader_check = view.at + LEADER_CHECK_INTERVAL
+        if (node := find_unlisted_leader(view)) is not None:
+            self.unlisted_leaders.append((view.at, node))
 
     def record_change(self, action: OperatorAction, violations: Sequence[Violation]) -> None:
         self.changes.append(Change(action, self._step if action.is_own else None, tuple(violations)))

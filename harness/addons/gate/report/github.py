@@ -14,6 +14,7 @@ from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     _describe_exempt_runs,
     _exemption_lines,
+    _long_stall_lines,
     _step_change_lines,
     format_failure_headline,
     format_metrics,
@@ -70,7 +71,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
                 result,
                 result.subject.line,
                 title,
-                "\n".join(result.regressions or [result.long_stall_description]),
+                "\n".join(result.regressions or [result.long_stall_description, *_long_stall_lines(result)]),
             )
         if result.step_changes:
             message = "\n".join(_step_change_lines(result))[:MAX_MESSAGE_LENGTH]
@@ -153,6 +154,8 @@ def _format_section(result: GateResult) -> Iterator[str]:
         yield from (f"  - {_escape_cell(line)}" for line in _exemption_lines(result))
     if result.baseline_name:
         yield from _code_block(_step_change_lines(result))
+    if stall_lines := _long_stall_lines(result):
+        yield from _code_block(stall_lines)
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:

@@ -8,6 +8,7 @@ from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     _exemption_lines,
+    _long_stall_lines,
     format_frequency,
     format_location,
     format_metrics_line,
@@ -47,6 +48,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             )
         if result.incomplete_reason:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
+        notes += [f"{label}{line.strip()}" for line in _long_stall_lines(result)]
         notes += [f"{label}{line}" for line in _exemption_lines(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(

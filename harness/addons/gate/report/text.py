@@ -63,6 +63,9 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
             f"{count_noun(len(result.failures) - MAX_SHOWN_FAILURES, 'more failure mode')} not shown. "
             "Use -o json to list all of them"
         )
+    if result.long_stall_case is not None:
+        yield f"{format_location(result, 0)}: write stall (L2)"
+        yield from (f"  {line}" for line in _long_stall_lines(result))
     for finding in result.findings:
         if finding not in result.root_cause_findings and (
             details or finding in result.errors or finding.rule in (NO_TIMEOUT, NOT_REACHED)
@@ -104,6 +107,14 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         runs = count_noun(stage.total_runs, "run")
         yield f"{stage.name}: {runs} {stage.words}{more}: {stage.failed_runs} failed{exempt}{void}"
     yield from _exemption_lines(result)
+
+
+def _long_stall_lines(result: GateResult) -> list[str]:
+    """Return the explanation and the replay command of a write stall above the limit, or no lines if there is none."""
+    if result.long_stall_case is None:
+        return []
+    explanation = result.long_stall_explanation.lines() if result.long_stall_explanation is not None else []
+    return [*explanation, f"replay: {format_replay_command(result, result.long_stall_case)}"]
 
 
 def _step_change_lines(result: GateResult) -> list[str]:
@@ -228,7 +239,7 @@ def format_failure_headline(failure: FailureMode) -> str:
         # The first reason is only something that the unfinished plan left behind.
         reason = f"step {explanation.stopped_step.number} ({clean(explanation.stopped_step.title)}) did not finish"
     only = (
-        f"; occurs only with Kube-OVN {failure.release} (use --kube-ovn to test your release)"
+        f"; seen only on Kube-OVN {failure.release}, but other releases may be affected (test yours with --kube-ovn)"
         if failure.release
         else ""
     )
