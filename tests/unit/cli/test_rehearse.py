@@ -67,7 +67,10 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
         check=False,
     )
     assert replayed.returncode == 1, replayed.stderr
-    assert replayed.stdout.splitlines() == trace
+    event_log, _, explanation = replayed.stdout.partition("\n\n")
+    assert event_log.splitlines() == trace
+    assert explanation
+    assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())
     assert any(fault_catalogue.get_fault("wipe").words in event for event in trace)
 
 
@@ -75,7 +78,9 @@ def failure_traces(text: str) -> list[tuple[list[str], str]]:
     """Return each failure trace in a report, together with the command that replays it."""
     traces, trace = [], []
     for line in text.splitlines():
-        if line.startswith("    "):
+        if line == "  event log:":
+            trace = []  # The indented lines so far belong to the explanation.
+        elif line.startswith("    "):
             trace.append(line[4:])
         elif line.startswith("  replay: "):
             traces.append((trace, line.removeprefix("  replay: ")))

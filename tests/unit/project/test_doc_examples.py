@@ -34,6 +34,8 @@ PAGES = [
     page for page in (README, *sorted((ROOT / "docs").rglob("*.md"))) if CONSOLE_BLOCK.search(page.read_text("utf-8"))
 ]
 
+CI_VARIABLES = ("CI", "BUILD_NUMBER", "GITHUB_ACTIONS", "GITLAB_CI")
+"""The variables that make pytest and Hypothesis print more than they do in a reader's terminal."""
 MASKS = (
     (r"(?m) +$", ""),
     # These parts differ between runs. The examples that Hypothesis generates depend on constants in the source code.
@@ -81,6 +83,8 @@ def matches_output(expected: str, actual: str) -> bool:
 def run_command(arguments: list[str], directory: Path, state: Path) -> subprocess.CompletedProcess[str]:
     """Run a command as a reader would, without the variables that configure this test run."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("OVN", "PYTEST_", "COV_"))}
+    for name in CI_VARIABLES:
+        inherited.pop(name, None)
     env = inherited | {
         "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
         "XDG_STATE_HOME": str(state),
