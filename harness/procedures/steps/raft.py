@@ -176,6 +176,8 @@ class Remove(Removal, Goal):
             # Once this server has left nb, no ovn-northd can reach both leaders if it still leads sb. Without a
             # transfer, sb would receive no updates until the next step, which an operator may start much later.
             request_transfer(executor, view, Database.SB)
+            if self.blocked(executor.view()) is not None:  # A member has failed during the transfer.
+                return self._act_when_healthy(executor)
         try:
             reply = executor.kick(self.database, leader[0], self.full_sid(executor, view, leader[0], entry))
         except Inconclusive as unknown:
@@ -184,10 +186,7 @@ class Remove(Removal, Goal):
             return Reply(0, f"no response ({unknown.seen}); checking whether the kick took effect")
         current_leader = executor.view().leader(self.database) if "failed to send" in reply.text else leader
         if current_leader is None or current_leader[0] != leader[0]:  # The leader has changed since the view was taken.
-            executor.wait(
-                lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, f"{self.database} to be healthy"
-            )
-            return self.act(executor, executor.view())
+            return self._act_when_healthy(executor)
         if not reply.ok and "unknown server" not in reply.text and "in progress" not in reply.text:
             raise StepFailed(
                 f"failed to kick {self.address} from {self.database}: {reply.text}",
@@ -195,6 +194,10 @@ class Remove(Removal, Goal):
                 todo="run ovnswap status, fix the problems it reports, then rerun this command",
             )
         return reply
+
+    def _act_when_healthy(self, executor: Executor) -> Reply | None:
+        executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, f"{self.database} to be healthy")
+        return self.act(executor, executor.view())
 
     def _find_reported_id(self, view: ClusterView, entry: ServerEntry | None) -> str | None:
         """Return the full server ID that the server itself reports, or None.
