@@ -328,9 +328,10 @@ def _run_checks(
     yield from plan_checks.check_first_address(
         view, next((addresses for addresses in node_ips_values if addresses != view.node_ips), after)
     )
-    yield from plan_checks.check_version(view, kick_first=not best.change.leader_deletes_database)
+    is_done = best.change.is_done(best.change.initial_state)  # Only the clients remain, so nothing is kicked.
+    yield from plan_checks.check_version(view, kick_first=not (is_done or best.change.leader_deletes_database))
     yield from plan_checks.check_drift(view)
-    if not best.order.steps and not best.change.is_done(best.change.initial_state):
+    if not best.order.steps and not is_done:
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state")
 
