@@ -499,6 +499,7 @@ class FaultInjector(ExecutorWrapper):
                 self._revert(injected, self._automation.reinstall)
             case OperatorFault.TEMPLATE:
                 if second_operator.change_template(self._lab):
+                    self._context.disturbed = self._lab.now()  # The rollout restarts members, as a fault would.
                     self._context.exempt_quorum_loss(self._lab.now())
                 injected.changed = True
             case OperatorFault.HOLDS:
