@@ -26,15 +26,13 @@ FAULTS = "crash,partition,lost-answer,operator-dies"
 MEASUREMENT_SCRIPT = """
 import dataclasses, itertools, os, sys
 from harness.__main__ import main
-try:
-    from harness.rehearsal import campaign as rehearse, worker_pool
-except ImportError:  # The release that is measured for comparison has the old layout.
-    from harness.search import rehearse, worker_pool
+from harness.rehearsal import campaign as rehearse, worker_pool
 
 every, sample, once = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), []
-has_old_names = "_try" in vars(rehearse)
-hooks = ("_try", "_compared") if has_old_names else ("_run_cases", "_compare_with_controls")
-tries, compared = (getattr(rehearse, name) for name in hooks)
+# The last release classifies a failed run in a function instead of a method.
+owner = getattr(rehearse, "_Classifier", rehearse)
+hook = "_compare_with_controls" if owner is rehearse else "classify"
+tries, compared = rehearse._run_cases, getattr(owner, hook)
 cpu = lambda: sum(os.times()[:4])
 if sample:
     worker_pool.count = lambda: itertools.count(9)  # Use full-size groups, as nearly all runs of a whole rehearsal do.
@@ -50,11 +48,12 @@ def measured(request, cases, tally, *rest):
     some = [each[(2 * n + 1) * runs // (2 * count)] for n in range(count)]
     once.append(cpu())
     tries(request, dataclasses.replace(cases, each=some, total=count), tally, *rest)
-    harmful = [group.shortest.case.hits[0] for group in (tally.failing if has_old_names else tally.failures)]
+    harmful = [group.shortest_run.case.hits[0] for group in tally.failures]
     print(sum(once) + (cpu() - sum(once)) * runs / count, runs, *harmful, flush=True)
     os._exit(0)
 
-vars(rehearse).update(zip(hooks, (measured, controlled)))
+rehearse._run_cases = measured
+setattr(owner, hook, controlled)
 main()
 """
 """A script that runs ``rehearse`` and prints the CPU seconds, the run count and the faults that caused failures.
