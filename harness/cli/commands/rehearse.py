@@ -44,9 +44,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
 from harness.operations.replan import rehearsal_advice
-from harness.procedures.plan import Plan, load
+from harness.procedures.plan import Plan, is_python_procedure, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
+from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
@@ -504,6 +505,10 @@ def _run_once(
         for line in summary.stall_explanation.lines():
             print_message(line)
     if summary.has_failed:
+        context.exit(ExitCode.FAILED)
+    is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
+    if summary.verdict is single_run.Verdict.REFUSED and is_fault_free and is_python_procedure(case.wanted.procedure):
+        print_message("the run failed: a Python procedure must complete if no fault is injected")
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:
         with closing(open_lab(case)) as lab:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import closing
 
 import pytest
@@ -14,11 +15,12 @@ from harness.invariants.procedure import WorstMargin
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
-from tests.support.generated import checks
+from tests.support.cli import ovnswap
+from tests.support.generated import checks, procedures
 from tests.support.generated.oracle import FileOracle
 
 PROCEDURES = 60
-A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
+A, B, C, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
 
 @pytest.fixture(params=range(PROCEDURES))
@@ -59,6 +61,13 @@ def test_check_never_says_go_if_fault_free_run_loses_quorum(seed):
 def test_function_that_stops_without_fault_fails_although_rerun_would_finish():
     run = single_run.run(checks.build_case(5))
     assert (run.ends, run.has_failed) == (("stopped",), True)
+
+
+@pytest.mark.slow
+def test_single_run_fails_like_gate_if_function_is_refused_without_fault():
+    arguments = ("replace", C, "--with", SPARE, "--procedure", procedures.name_of(1013))
+    result = ovnswap("rehearse", *arguments, "--no-faults", "-o", "json")
+    assert (json.loads(result.stdout)["ends"], result.exit_code) == ("refused", 1)
 
 
 # -- the oracle itself ------------------------------------------------------------------------------------------------
