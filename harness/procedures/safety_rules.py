@@ -1,0 +1,259 @@
+"""The safety rules that guard the steps of a change, and how each route to production enforces them.
+
+The routes cannot share their code, because an export must run without Python. They share this list instead.
+``tests/integration/advice/test_safety_rules.py`` violates each rule on each route, and
+``docs/reference/safety-rules.md`` is generated from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import Enum
+
+from harness.procedures import steps
+from harness.procedures.steps import Step
+
+
+class Route(Enum):
+    """A way to run a plan on a real cluster. Markdown runbooks contain the printed commands."""
+
+    APPLY = "apply"
+    GUIDE = "guide"
+    SCRIPT = "plan.sh"
+    COMMANDS = "printed commands"
+
+
+@dataclass(frozen=True, slots=True)
+class NotEnforced:
+    """The reason why a route cannot enforce a rule, and what the operator should do instead."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class SafetyRule:
+    """A condition that must hold when one of ``steps`` acts.
+
+    Attributes:
+        id: The stable name of the rule, which exports and their checks print.
+        statement: The rule, as one sentence.
+        steps: The types of the steps that the rule guards.
+        apply: How the runner enforces the rule. The other fields describe the other routes.
+    """
+
+    id: str
+    statement: str
+    steps: tuple[type[Step], ...]
+    apply: str | NotEnforced
+    guide: str | NotEnforced
+    script: str | NotEnforced
+    commands: str | NotEnforced
+
+    def get_enforcement(self, route: Route) -> str | NotEnforced:
+        """Return how ``route`` enforces the rule, or why it cannot."""
+        by_route = {
+            Route.APPLY: self.apply,
+            Route.GUIDE: self.guide,
+            Route.SCRIPT: self.script,
+            Route.COMMANDS: self.commands,
+        }
+        return by_route[route]
+
+
+_RESTARTS = (steps.RollNextPod, steps.KeepPodForLast, steps.MakeRoom)
+_NOT_YET = "Reports NOT YET, and shows the checks of the printed commands."
+_SAME_TRANSFERS = "Shows the transfers of the printed commands, or makes them if it runs the step."
+
+SAME_CLUSTER = SafetyRule(
+    "SAME-CLUSTER",
+    "A plan changes only the cluster that it was created for.",
+    (Step,),
+    apply="Compares the UID and the Raft cluster IDs with those of a saved plan.",
+    guide="Makes the same comparison as apply.",
+    script="Pins the kubeconfig context, and verifies the cluster before each step.",
+    commands="Start with a check that pins the kubeconfig context and verifies the cluster.",
+)
+OTHERS_HEALTHY = SafetyRule(
+    "OTHERS-HEALTHY",
+    "A member's pod is deleted only while all other servers are healthy.",
+    _RESTARTS,
+    apply="Waits until every server is a caught-up voter.",
+    guide=_NOT_YET,
+    script="Waits until every server is a caught-up voter.",
+    commands="Wait until every server follows a leader and has applied its log.",
+)
+FILES_INTACT = SafetyRule(
+    "FILES-INTACT",
+    "A remaining member's pod is deleted only if its database files are intact.",
+    _RESTARTS,
+    apply="Runs ovsdb-tool check-cluster at the start and before each restart.",
+    guide="Checks the files at the start and before each restart.",
+    script="Runs ovsdb-tool check-cluster before each restart.",
+    commands="Run ovsdb-tool check-cluster before each restart.",
+)
+ADDRESS_LISTED = SafetyRule(
+    "ADDRESS-LISTED",
+    "A remaining member's pod is deleted only if NODE_IPS lists its address.",
+    _RESTARTS,
+    apply="Stops if the Deployment's NODE_IPS lacks the address.",
+    guide=_NOT_YET,
+    script="Stops if the Deployment's NODE_IPS lacks the address.",
+    commands="Compare the Deployment's NODE_IPS with the plan.",
+)
+NODE_LABELED = SafetyRule(
+    "NODE-LABELED",
+    "A remaining member's pod is deleted only if its node has the ovn-central label, and no unrelated node has it.",
+    _RESTARTS,
+    apply="Stops if a member lacks the label, or a node that is not a member has it.",
+    guide=_NOT_YET,
+    script="Stops if a member lacks the label, or a node that is not a member has it.",
+    commands="Compare the labeled nodes with the plan.",
+)
+NEW_NODE_FIRST = SafetyRule(
+    "NEW-NODE-FIRST",
+    "The rollout starts the new node's pod before it restarts a member.",
+    (steps.RollNextPod,),
+    apply="Waits while a member's pod would be deleted first.",
+    guide=_NOT_YET,
+    script="Stops if a member's pod would be deleted first.",
+    commands="Check that the new node's pod is the only one that is not Ready.",
+)
+OLD_POD_LAST = SafetyRule(
+    "OLD-POD-LAST",
+    "If the old node has lost its label, the rollout deletes its pod after all others.",
+    (steps.RollNextPod,),
+    apply="Sets a deletion cost, and stops if that pod would still be deleted next.",
+    guide=_NOT_YET,
+    script="Sets deletion costs, so that another pod is deleted next.",
+    commands="Set deletion costs, so that another pod is deleted next.",
+)
+ONE_POD = SafetyRule(
+    "ONE-POD",
+    "The rollout is paused again after it has replaced one pod.",
+    (steps.RollNextPod,),
+    apply="Pauses as soon as the new pod exists, even after an error or Ctrl-C.",
+    guide="Shows one command that resumes, waits and pauses.",
+    script="Pauses as soon as the new pod exists, even after an error or Ctrl-C.",
+    commands="Resume, wait and pause in one command.",
+)
+LEADER_MOVED = SafetyRule(
+    "LEADER-MOVED",
+    "A server transfers its leadership before its pod is deleted.",
+    _RESTARTS,
+    apply="Repeats the transfer for up to 20 seconds.",
+    guide=_SAME_TRANSFERS,
+    script="Repeats the transfer for up to 20 seconds.",
+    commands="Repeat the transfer up to ten times.",
+)
+LEADERS_LISTED = SafetyRule(
+    "LEADERS-LISTED",
+    "Both leaders stay in the NODE_IPS of every running or starting pod, whenever that is possible.",
+    (steps.RollNextPod, steps.Remove, steps.KeepTogether),
+    apply="Transfers leadership before each step and at each poll.",
+    guide=_SAME_TRANSFERS,
+    script="Transfers leadership at each health check.",
+    commands="Transfer leadership before and after each restart and kick.",
+)
+KICK_QUORUM = SafetyRule(
+    "KICK-QUORUM",
+    "A server is kicked only while the remaining members are healthy and form a quorum.",
+    (steps.Remove,),
+    apply="Waits until the remaining members are healthy.",
+    guide=_NOT_YET,
+    script="Waits until the remaining members are healthy.",
+    commands="Wait until the remaining members follow a leader.",
+)
+ADDRESSES_KEPT = SafetyRule(
+    "ADDRESSES-KEPT",
+    "The change continues only if no other tool has reverted NODE_IPS.",
+    (steps.ConfirmAddresses,),
+    apply="Compares NODE_IPS with the plan before the kick and at the end.",
+    guide="Does not accept the step until NODE_IPS matches the plan.",
+    script="Compares NODE_IPS with the plan before the kick and at the end.",
+    commands="Compare NODE_IPS with the plan before the kick and at the end.",
+)
+SCALE_IN_SURPLUS = SafetyRule(
+    "SCALE-IN-SURPLUS",
+    "Scaling down deletes only the surplus pod, and never that of a remaining member.",
+    (steps.ScaleIn,),
+    apply="Predicts which pod Kubernetes would delete.",
+    guide=_NOT_YET,
+    script="Waits until only the surplus pod is not Ready.",
+    commands="Wait until only the surplus pod is not Ready.",
+)
+RESUME_UPDATED = SafetyRule(
+    "RESUME-UPDATED",
+    "The rollout is resumed permanently only if no outdated pod is running.",
+    (steps.ResumeRollout,),
+    apply="Stops if a scheduled pod uses an old template.",
+    guide=_NOT_YET,
+    script="Stops if a pod has another NODE_IPS than the Deployment.",
+    commands="Check that every pod has the Deployment's NODE_IPS.",
+)
+MEMBER_FILES_KEPT = SafetyRule(
+    "MEMBER-FILES-KEPT",
+    "A node's database files are renamed only if the node is not a member.",
+    (steps.ClearFiles,),
+    apply="Stops if a leader lists the node, or a database has no leader.",
+    guide=_NOT_YET,
+    script="Stops if a member lists the node.",
+    commands="Check that no member lists the node.",
+)
+_CANNOT_READ_NODE = NotEnforced(
+    "An export cannot read files on a node. It only renames them, so keep the *.aside-TIME files."
+)
+LAST_COPY_KEPT = SafetyRule(
+    "LAST-COPY-KEPT",
+    "A node's database files are renamed only if the leader has all of their data.",
+    (steps.ClearFiles, steps.SetAside),
+    apply="Reads the files on the node, and compares them with the leader's log.",
+    guide="Makes the same comparison as apply.",
+    script=_CANNOT_READ_NODE,
+    commands=_CANNOT_READ_NODE,
+)
+REPAIR_HEALTHY = SafetyRule(
+    "REPAIR-HEALTHY",
+    "A repair kicks or restarts a member only while the members that need no repair are healthy.",
+    (steps.RemoveStale, steps.RestartPod),
+    apply="Waits until the other members are healthy.",
+    guide=_NOT_YET,
+    script="Waits until the other members are healthy.",
+    commands="Wait until the other members follow a leader.",
+)
+
+RULES = (
+    SAME_CLUSTER,
+    OTHERS_HEALTHY,
+    FILES_INTACT,
+    ADDRESS_LISTED,
+    NODE_LABELED,
+    NEW_NODE_FIRST,
+    OLD_POD_LAST,
+    ONE_POD,
+    LEADER_MOVED,
+    LEADERS_LISTED,
+    KICK_QUORUM,
+    ADDRESSES_KEPT,
+    SCALE_IN_SURPLUS,
+    RESUME_UPDATED,
+    MEMBER_FILES_KEPT,
+    LAST_COPY_KEPT,
+    REPAIR_HEALTHY,
+)
+
+
+def find_unenforced_rules(route: Route, plan_steps: Iterable[Step]) -> list[tuple[SafetyRule, NotEnforced]]:
+    """Return each rule that guards one of ``plan_steps`` and that ``route`` does not enforce, with the reason."""
+    plan_steps = tuple(plan_steps)
+    unenforced = []
+    for rule in RULES:
+        enforcement = rule.get_enforcement(route)
+        if isinstance(enforcement, NotEnforced) and any(isinstance(step, rule.steps) for step in plan_steps):
+            unenforced.append((rule, enforcement))
+    return unenforced
+
+
+def describe_unenforced_rules(route: Route, plan_steps: Iterable[Step]) -> list[str]:
+    """Return one unwrapped line for each result of :func:`find_unenforced_rules`, for the header of an export."""
+    return [f"{rule.id}: {rule.statement} {gap.reason}" for rule, gap in find_unenforced_rules(route, plan_steps)]
