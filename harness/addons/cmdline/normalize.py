@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from itertools import takewhile
 
+from harness.addons.cmdline._plugin_syntax import translate_plugin_arguments
 from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
 
 KUBECTL_PROVIDERS = "k3s", "rke2", "microk8s", "minikube"
@@ -45,7 +46,8 @@ def normalize_command(argv: list[str]) -> list[str]:
 def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
     """Return a normalized kubectl command and its namespace. Other commands are returned unchanged.
 
-    The namespace option and irrelevant options are removed, and ``--replicas`` is moved to the end.
+    The namespace option and irrelevant options are removed, and ``--replicas`` is moved to the end. The arguments
+    of ``kubectl ko`` are translated to the plugin's original syntax.
     """
     if argv[:1] != ["kubectl"]:
         return list(argv), None
@@ -60,6 +62,9 @@ def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
             trailing.append(f"--replicas={part.value}")
         elif part.name not in unimportant:
             kept += part.typed
+    if kept[1:2] == ["ko"]:
+        arguments, plugin_namespace = translate_plugin_arguments(kept[2:])
+        kept, namespace = ["kubectl", "ko", *arguments], plugin_namespace or namespace
     return [*kept, *trailing], namespace
 
 

@@ -32,7 +32,7 @@ _KUBECTL_PATTERNS = (
     r"(?:get(?! (?:pods?|po)\b)|describe|logs|top|version|cluster-info|api-resources|api-versions|explain|events)\b.*",
     r"(?:diff|plugin|auth can-i|rollout history|config \S+)\b.*",
     r"cp \S+:\S+ \S+",
-    r"(?:.* )?--dry-run(?:=(?:client|server))?\b.*",
+    r"(?:.* )?--dry-run(?:=(?:client|server|true))?(?: .*)?",
     r"wait (?!.*Ready=false).*--for[= ](?:delete|(?:condition=)?(?:Ready|Available|Initialized))\b.*",
     r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # Waiting for an unrelated workload.
     # These Kube-OVN workloads have no address list, so restarting them does not affect a membership change.
@@ -42,7 +42,7 @@ _KUBECTL_PATTERNS = (
     # Deleting a single pod of another application, or a single ovs-ovn or kube-ovn pod.
     r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",
     r"ko (?:[ns]bctl (?:show|list|get|find|l\w*-list)|vsctl \S+ (?:show|list|get|find)|(?:nb|sb) dbstatus)\b.*",
-    r"ko (?:ofctl|dpctl|tcpdump|trace|diagnose|log|appctl \S+ vlog/list)\b.*",
+    r"ko (?:ofctl|dpctl|tcpdump|trace|diagnose|log|version|network inspect|appctl \S+ vlog/list)\b.*",
     r"exec \S+ -- (?:ls|cat|ps|df|du|stat|date|hostname|env|ip|ss|netstat|tail|head|grep|ping|find|echo|pwd)\b.*",
     r"exec \S+ -- ov[sn]-appctl .*(?:ovsdb-server/(?:get|list)-\S+|(?:memory|coverage)/show|version|cluster/[cs]id).*",
     r"exec \S+ -- ovn-trace\b.*",

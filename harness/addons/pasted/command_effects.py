@@ -110,6 +110,9 @@ def _nested_command(argv: list[str]) -> str | None:
     Return "" if there is no nested command, and None if the command only opens an interactive shell.
     """
     program, *rest = argv
+    if program == "kubectl" and normalize_command(argv)[1:2] == ["ko"]:
+        # Only the plugin's generic form, "ko exec POD -- COMMAND", still has "exec" after normalization.
+        return shlex.join(rest[rest.index("--") + 1 :]) if {"exec", "--"} <= {*normalize_command(argv)} else ""
     if program == "kubectl" and "exec" in rest:
         inner = normalize_command(argv)[3:]
         return shlex.join(inner[inner[:1] == ["--"] :]) or None
@@ -151,7 +154,7 @@ def _kubectl_effects(arguments: list[str]) -> Parts:
     words = words[words[:1] == ["adm"] :]  # Treat OpenShift's `oc adm drain` like `kubectl drain`.
     text, verb = " ".join(words), words[0] if words else ""
     if verb == "ko":
-        done = SERVERS if re.match(r"ko (?:[ns]b restore|reload)\b", text) else NOTHING
+        done = SERVERS if re.match(r"ko (?:[ns]b restore|reload|perf recovery)\b", text) else NOTHING
         return mentioned_databases(text) if re.match(r"ko [ns]b kick", text) else done
     if re.search(r"--dry-run(?!=none)|--list\b|^rollout (?:status|history)\b", text):
         return NOTHING
