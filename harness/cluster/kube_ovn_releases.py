@@ -8,6 +8,36 @@ _RELEASE_PATTERN = re.compile(r"v?1\.(\d+)\.(\d+)")
 _OVS_BRANCH_BY_MINOR = {10: "2.17", 11: "2.17", 12: "3.1", 13: "3.3", 14: "3.3"}
 """The OVS branch in the image of each minor release (dist/images/Dockerfile.base). It is 3.5 since v1.15.0."""
 
+NEWEST_KUBE_OVN = ("v1.14.41", "v1.15.24", "v1.16.2")
+"""The newest release of each maintained Kube-OVN branch whose source was compared with ovnswap's model."""
+OLDEST_KUBE_OVN = "v1.10.0"
+NEWEST_KUBERNETES = (1, 36)
+"""The newest Kubernetes release whose source was compared with ovnswap's model."""
+
+
+def is_examined(kube_ovn: str) -> bool:
+    """Check whether the source of this Kube-OVN release was compared with ovnswap's model."""
+    return parse_release(OLDEST_KUBE_OVN) <= parse_release(kube_ovn) <= parse_release(_newest_examined(kube_ovn))
+
+
+def describe_examined(kube_ovn: str) -> str:
+    """Return the range of examined releases to compare ``kube_ovn`` with, such as ``v1.10.0 to v1.16.2``."""
+    return f"{OLDEST_KUBE_OVN} to {_newest_examined(kube_ovn)}"
+
+
+def _newest_examined(kube_ovn: str) -> str:
+    """Return the newest examined release on the branch of ``kube_ovn``, or the newest of all for other branches."""
+    minor, _ = parse_release(kube_ovn)
+    return next((newest for newest in NEWEST_KUBE_OVN if parse_release(newest)[0] == minor), NEWEST_KUBE_OVN[-1])
+
+
+def controller_fails_after_leader_change(kube_ovn: str) -> bool:
+    """Check whether kube-ovn-controller loses its cache of nb when the leader changes, as in v1.16.4 to v1.16.7.
+
+    The controller stays Ready, but assigns no addresses until it restarts (kubeovn/kube-ovn#7519).
+    """
+    return (16, 4) <= parse_release(kube_ovn) <= (16, 7)
+
 
 def ovs_release(kube_ovn: str) -> str:
     """Return the OVS branch of a Kube-OVN release, such as ``3.5``, or "" if it is unknown or older than v1.10."""

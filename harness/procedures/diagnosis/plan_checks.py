@@ -16,6 +16,7 @@ from harness.procedures.advice_tags import (
     UnresponsivePod,
 )
 from harness.procedures.diagnosis import node_lists as lists
+from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import has_tag, tag
 
@@ -433,19 +434,22 @@ def check_first_address(view: ClusterView, desired_node_ips: tuple[str, ...]) ->
 
 
 def check_version(view: ClusterView, kick_first: bool) -> list[Check]:
-    """Check for Kube-OVN releases in which the leader deletes its own database after a kick (VERSION)."""
-    release = view.versions.kube_ovn
+    """Check for releases that are unknown, were not examined, or have a bug that affects a change (VERSION).
+
+    ``kick_first`` means that the plan kicks a member before it updates NODE_IPS.
+    """
+    release, warnings = view.versions.kube_ovn, list(find_release_warnings(view))
     if not release:
         why = (
             f"in {join_names(INTEGRITY_CHECK_RELEASES)}, "
             "the leader deletes its database if a member is kicked before NODE_IPS is updated"
         )
-        return [Check("VERSION", WARN, "unknown Kube-OVN version", why)]
+        return [Check("VERSION", WARN, "unknown Kube-OVN version", why), *warnings]
     if kick_first and release in INTEGRITY_CHECK_RELEASES:
         seen = f"in Kube-OVN {release}, the leader deletes its database if there are fewer members than NODE_IPS lists"
         why = "a kick before NODE_IPS is updated triggers this"
-        return [Check("VERSION", REFUSED, seen, why, "upgrade Kube-OVN first")]
-    return [Check("VERSION", OK, f"Kube-OVN {release}")]
+        return [Check("VERSION", REFUSED, seen, why, "upgrade Kube-OVN first"), *warnings]
+    return warnings or [Check("VERSION", OK, f"Kube-OVN {release}")]
 
 
 def check_restart_quorum(view: ClusterView, members_after: int, accept_stall: bool) -> list[Check]:

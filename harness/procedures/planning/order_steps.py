@@ -21,7 +21,6 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures import steps
-from harness.procedures.diagnosis import plan_checks
 from harness.procedures.plan import find_members_unknown_to_clients, find_write_clients
 from harness.procedures.planning import lookup
 from harness.procedures.planning.order_search import (
@@ -73,7 +72,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     returning = {*nb_leader.blocked_hosts(view)} & {*after}
     down = [host for host in hosts if host not in returning and _is_down(view, host)]
     has_deletion_cost = rollout_order.has_deletion_cost(view)
-    deletes = plan_checks.check_version(view, kick_first=True)[0].verdict != preflight.OK
+    deletes = view.versions.kube_ovn in ("", *preflight.INTEGRITY_CHECK_RELEASES)
     both = first.nb & first.sb
     first_nodes = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
     earlier = frozenset(env for env, node in first_nodes if both >> node & 1 and not env >> len(hosts) + 1)

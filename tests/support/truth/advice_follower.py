@@ -214,6 +214,8 @@ class AdviceFollower:
                 raise Stuck("unclear-advice", f"status exited with code {result.code}: {last_error(result.err)}")
             if head.startswith("safe to work") and "warning:" not in head:
                 return
+            if head.startswith("safe to work") and advice and advice[0].finding_id == "VERSION":
+                return  # This is the last warning, and only an upgrade removes it.
             if not advice:
                 raise Stuck("unclear-advice", f"no advice: {head}")
             self.outcome.rounds += 1

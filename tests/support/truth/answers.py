@@ -131,6 +131,7 @@ def is_justified(check: Check, problems: Iterable[ClusterProblem], evaluation: E
         return (
             evaluation.known is None
             or not evaluation.known.view.versions.kube_ovn
+            or (check.verdict == "warn" and evaluation.known.view.versions.kube_ovn == "v1.16.4")
             or any("release" in w.condition for w in problems)
         )
     if check.id in MISSING_DATA_FINDINGS:

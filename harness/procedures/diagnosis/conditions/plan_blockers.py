@@ -14,6 +14,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis.base import Condition, Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact, pods_are_listed
 from harness.procedures.steps.command_lines import query_all_statuses
@@ -51,13 +52,14 @@ PODS = Condition(
 
 @condition("VERSION", blocks_plans=False, has_plan_check=True)
 def detect_unsafe_release(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Warn about a Kube-OVN release that deletes its database after a kick.
+    """Warn about a release that has a known bug or was not examined.
 
-    This is only a warning, because only a plan that kicks a member before it changes NODE_IPS is refused. An unknown
-    Kube-OVN release is not reported here.
+    A release that deletes its database after a kick only causes a warning, because only a plan that kicks a member
+    before it changes NODE_IPS is refused. Nothing is reported if the input does not show the release.
     """
     for check in refusals_with_id(plan_checks.check_version(view, kick_first=True), "VERSION"):
         yield replace(check, verdict=WARN)
+    yield from find_release_warnings(view)
 
 
 @condition("ROLLOUT", has_plan_check=True)

@@ -1,0 +1,44 @@
+"""Warnings about releases that ovnswap was not checked against, or that have a known bug."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import ClusterView
+from harness.cluster import kube_ovn_releases as releases
+from harness.cluster.names import CONTROLLER
+from harness.cluster.preflight import WARN, Check
+from harness.util.phrases import join_names
+from harness.util.quoting import word
+
+
+def find_release_warnings(view: ClusterView) -> Iterator[Check]:
+    """Yield the VERSION warnings that apply to every plan on the cluster in ``view``."""
+    release, kubernetes = view.versions.kube_ovn, view.versions.kubernetes
+    if releases.controller_fails_after_leader_change(release):
+        restart = f"kubectl rollout restart deployment/{CONTROLLER} -n {word(view.namespace)}"
+        yield Check(
+            "VERSION",
+            WARN,
+            f"in Kube-OVN {release}, {CONTROLLER} stops working when the leader of nb changes",
+            "it stays Ready, but new pods get no address until it restarts",
+            "upgrade Kube-OVN. New plans restart the controller near their end. "
+            f"After any other leader change, restart it yourself: {restart}",
+        )
+    unexamined = {}
+    if release and not releases.is_examined(release):
+        unexamined[f"Kube-OVN {release}"] = f"Kube-OVN {releases.describe_examined(release)}"
+    if kubernetes > releases.NEWEST_KUBERNETES:
+        unexamined[_name_kubernetes(kubernetes)] = f"{_name_kubernetes(releases.NEWEST_KUBERNETES)} and earlier"
+    if unexamined:
+        yield Check(
+            "VERSION",
+            WARN,
+            f"ovnswap has not been checked against {join_names(unexamined)}",
+            f"its plans and its simulator are based on {join_names(unexamined.values())}",
+            "upgrade ovnswap, or try the change on a test cluster with the same releases first",
+        )
+
+
+def _name_kubernetes(release: tuple[int, int]) -> str:
+    return f"Kubernetes {release[0]}.{release[1]}"

@@ -1,0 +1,49 @@
+"""Tests for the warnings about releases that were not examined or that have a known bug."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.cluster import kube_ovn_releases as releases
+from harness.cluster.spec import TODAY
+from harness.procedures import guarded
+from harness.procedures.remedies import diagnose
+from tests.support.views import Cluster, healthy
+
+
+def list_warnings(cluster: Cluster) -> list[str]:
+    """Return the VERSION warnings, which must be the same in the status and in a plan."""
+    view = cluster.view()
+    plan = guarded.add(view, view.nodes[-1].name)
+    warnings = [check for check in diagnose(view) if check.id == "VERSION"]
+    assert not plan.refusals
+    assert [check for check in plan.checks if check.id == "VERSION" and check.verdict != "ok"] == warnings
+    return [f"{check.seen} {check.why}" for check in warnings]
+
+
+@pytest.mark.parametrize("release", ["v1.9.30", "v1.15.25", "v1.16.3", "v1.17.0", "v1.21.2", "v2.0.0"])
+def test_unexamined_kube_ovn_release_causes_warning(release: str) -> None:
+    (warning,) = list_warnings(healthy(3, 1).kube_ovn(release))
+    assert release in warning
+    assert any(newest in warning for newest in releases.NEWEST_KUBE_OVN)
+
+
+def test_newer_kubernetes_release_causes_warning() -> None:
+    major, minor = releases.NEWEST_KUBERNETES
+    (warning,) = list_warnings(healthy(3, 1).kubernetes(major, minor + 1))
+    assert f"{major}.{minor + 1}" in warning
+
+
+@pytest.mark.parametrize("release", ["v1.12.35", *releases.NEWEST_KUBE_OVN])
+def test_examined_releases_cause_no_warning(release: str) -> None:
+    assert list_warnings(healthy(3, 1).kube_ovn(release).kubernetes(*releases.NEWEST_KUBERNETES)) == []
+
+
+def test_default_lab_uses_newest_examined_releases() -> None:
+    assert (TODAY.kube_ovn, TODAY.kubernetes) == (releases.NEWEST_KUBE_OVN[-1], releases.NEWEST_KUBERNETES)
+
+
+@pytest.mark.parametrize(("patch", "is_affected"), [(3, False), (4, True), (7, True), (8, False)])
+def test_warning_names_controller_only_in_affected_releases(patch: int, is_affected: bool) -> None:
+    warnings = list_warnings(healthy(3, 1).kube_ovn(f"v1.16.{patch}"))
+    assert any("kube-ovn-controller" in warning for warning in warnings) == is_affected
