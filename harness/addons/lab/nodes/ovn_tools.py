@@ -13,6 +13,10 @@ from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
 from fake_raft.disk import Header as FileHeader
+from fake_raft.disk import NoteRecord
+from fake_raft.profile import Profile
+from fake_raft.startup import replay
+from fake_raft.state import State
 from fake_raft.status import CommandReply
 from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
@@ -352,16 +356,27 @@ class OvnTools:
             if verb == "query" and rest[1:] == ["[]"]:
                 return _load_to_end_record(call, rest[0])
             if verb == "check-cluster" and rest:
-                disks = [self._load_disk(call, path) for path in rest]
-                if all(disk.empty for disk in disks):
-                    return call.fail("all logs are empty")
-                one_cluster = len({disk.cid for disk in disks}) == 1
-                return 0 if one_cluster else call.fail("the files belong to different clusters", 2)
+                return self._check_cluster(call, rest)
             if verb in _READ_ONLY_TOOL_COMMANDS and len(rest) == 1:
                 return self._inspect_database_file(call, verb, rest[0])
         except NoFile as problem:
             return call.fail(str(problem), cause=problem)
         raise Unknown(f"ovsdb-tool {' '.join(args)}: not supported by the lab")
+
+    def _check_cluster(self, call: ProgramCall, paths: list[str]) -> int:
+        """Check the order of each file's records. Unlike ovsdb-tool, do not compare the logs with each other."""
+        disks = []
+        for path in paths:
+            disk = as_disk(_read_content(call, path))
+            if disk is None:
+                return call.fail(f"ovsdb error: {path}: unexpected file format")
+            if error := _find_invalid_record(disk, self._machine.world.profile):
+                return call.fail(f"{path}: {error}")
+            disks.append(disk)
+        if all(disk.empty for disk in disks):
+            return call.fail("all logs are empty")
+        one_cluster = len({disk.cid for disk in disks}) == 1
+        return 0 if one_cluster else call.fail("the files belong to different clusters", 2)
 
     def _create_database(self, call: ProgramCall, path: str, contents: str, address: str) -> int:
         content = _read_content(call, contents)
@@ -451,6 +466,27 @@ def _read_content(call: ProgramCall, path: str) -> FileContent:
         return call.shell.files.read(path)
     except NoFile as problem:
         raise NoFile(f"I/O error: {path}: open failed ({problem})") from None
+
+
+def _find_invalid_record(disk: Disk, profile: Profile) -> str:
+    """Return ovsdb-tool's error for the first record that contradicts the earlier ones, such as a gap, or "".
+
+    ovsdb-tool applies the same rules as a starting server, except that it accepts the file of a server that has left.
+    """
+    header = disk.header
+    if header.joining:
+        return ""
+    state = State(profile, header)
+    state.log.reset(header.prev_index, header.prev_term, dict(header.servers), header.data, header.timer, header.eid)
+    state.commit = header.prev_index
+    for number, record in enumerate(disk.records, start=1):
+        if isinstance(record, NoteRecord):
+            continue
+        try:
+            replay(state, number, record)
+        except StartRefused as error:
+            return str(error)
+    return ""
 
 
 def _load_to_end_record(call: ProgramCall, path: str) -> int:
