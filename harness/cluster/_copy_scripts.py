@@ -137,7 +137,7 @@ code=$?; rm -rf $d; exit $code
 """The script with which exported plans print a backup in an ovn-central container. Its arguments are nb|sb and SCHEMA.
 
 If the server cannot provide the rows, it prints the member's own file, which needs no memory. ``back_up`` in
-``plan_functions.sh`` contains the same text.
+``report/plan_functions/backup.sh`` contains the same text.
 """
 
 CHECK_CONVERSION = rf"""{LOAD}{CONVERT}cd "$1" || exit;

@@ -2,7 +2,7 @@
 
 Context names, node names and addresses can be equal in two clusters. The UID of the kube-system namespace is unique,
 does not depend on a running database server, and survives a recovery. Only a plan for a live cluster knows that UID, so
-other plans use the Raft cluster IDs. ``pin_cluster`` in ``plan_functions.sh`` makes the same check in a script.
+other plans use the Raft cluster IDs. ``pin_cluster`` in ``plan_functions/`` makes the same check in a script.
 """
 
 from __future__ import annotations

@@ -44,11 +44,29 @@ _USAGE = (
     "one step at a time. A step that is out of order does not run.",
 )
 _SHELL_FUNCTION_PATTERN = re.compile(
-    r"(?:^# .*\n)*^(\w+)\(\) [({](?:.*[)}]\n|\n(?:(?![)}]\n).*\n)*[)}]\n)", re.MULTILINE
+    r"(?:^# .*\n)*^(\w+)\(\) [({](?:.*[)}]\n|\n(?:(?![)}]).*\n)*[)}].*\n)", re.MULTILINE
 )
-"""Matches a shell function and the comment above it. The body is one line, or ends at a lone closing bracket."""
+"""Matches a shell function and the comment above it. The body is one line, or ends at a bracket in column 1."""
 _COMMENT_OR_QUOTED = re.compile(r"^ *#.*\n|(?:(?<!\w)|(?<=-F))'[^']*'", re.MULTILINE)
 _FUNCTION_CALL_PATTERN = re.compile(r"(?<![-$/={.\w\"])(?<!rollout )\w+(?![-=/\w])")
+_FUNCTION_FILES = (
+    "basics",
+    "identity",
+    "queries",
+    "health",
+    "leadership",
+    "checks",
+    "labels",
+    "backup",
+    "deployment",
+    "rollout",
+    "kick",
+    "files",
+    "recovery",
+    "clients",
+    "steps",
+)
+"""The files in ``plan_functions``, in the order in which their functions appear in a script."""
 REQUIRED_FUNCTIONS = ("step", "phase", "note")
 _PIN_CALL = 'pin_cluster "$2"'
 
@@ -195,7 +213,8 @@ def _find_calls(text: str) -> list[str]:
 
 @cache
 def _load_functions() -> dict[str, str]:
-    text = resources.files(__package__).joinpath("plan_functions.sh").read_text(encoding="utf-8")
+    directory = resources.files(__package__).joinpath("plan_functions")
+    text = "\n".join(directory.joinpath(f"{name}.sh").read_text(encoding="utf-8") for name in _FUNCTION_FILES)
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}
 
 

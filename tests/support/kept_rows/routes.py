@@ -73,7 +73,7 @@ def printed_backup_command():
 
 def plan_script_backup_command():
     """Return the command that plan.sh runs in the container to back up nb."""
-    text = resources.files("harness.report").joinpath("plan_functions.sh").read_text(encoding="utf-8")
+    text = resources.files("harness.report").joinpath("plan_functions/backup.sh").read_text(encoding="utf-8")
     return ["sh", "-c", re.search(r"copy='([^']*)'", text)[1], "sh", NB.value, NB.schema]
 
 

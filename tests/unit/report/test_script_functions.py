@@ -198,7 +198,8 @@ def test_script_scales_down_only_if_deleted_pod_is_certain(second: str, third: s
 
 
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
-    functions = resources.files("harness.report").joinpath("plan_functions.sh").read_text(encoding="utf-8")
+    files = resources.files("harness.report").joinpath("plan_functions").iterdir()
+    functions = "".join(file.read_text(encoding="utf-8") for file in files)
     env = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "PS1": "", "PS2": ""}
     command = ["bash", "--norc", "--noediting", "-i"]
     pasted = subprocess.run(

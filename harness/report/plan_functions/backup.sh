@@ -1,0 +1,69 @@
+# Back up a database.
+
+# back_up nb|sb [NODE]: save a backup from NODE (default: the leader) in the
+# current directory. The server provides the rows, and the pod then loads the
+# copy with an invalid last record, which ovsdb-tool reports only if it has
+# accepted all others. If memory is short, the member's file is saved instead.
+# The chmod is needed because Kube-OVN removes the execute permission from
+# directories in /etc/ovn when a pod starts.
+back_up() (
+  umask 077
+  node=${2:-$(ask "$1" | read_raft leader)}
+  [ -n "$node" ] || fail "$1 has no leader"
+  file=ovn$1_db.$node.$(date +%Y%m%d-%H%M%S).backup
+  copy='
+    load() {
+      length=$(wc -c <"$1") || return;
+      echo "OVSDB JSON 17 03c5d1d426aca0aead4637100a86349e878452ee" >>"$1";
+      echo "{\"EndOfFile\":{}}" >>"$1";
+      said=$(ovsdb-tool query "$1" "[]" 2>&1) && code=0 || code=$?;
+      truncate -s "$length" "$1" || return;
+      case $code:$said in
+        *"No table named EndOfFile.") return 0 ;;
+        0:*) code=1 said="a transaction violates a constraint" ;;
+      esac;
+      echo "the copy does not load completely: $said" | cut -c -300 >&2;
+      return "$code";
+    };
+    dump() (
+      [ "$size" -le 102400 ] || exit;
+      if [ -n "$free" ]; then
+        [ "$free" -ge "$((40 * size))" ] || exit;
+        ulimit -c 0;
+        ulimit -v "$((free / 2))";
+        ulimit -f "$(($(df --output=avail -B 1K /etc/ovn | tail -n 1)))";
+      fi 2>/dev/null;
+      socket=unix:/var/run/ovn/ovn$1_db.sock;
+      ovsdb-client --timeout=120 backup "$socket" "$2" >"$3" && load "$3";
+    );
+    cd /etc/ovn || exit;
+    file=ovn$1_db.db d=ovnswap-copy;
+    size=$(du -k "$file" | cut -f 1);
+    if [ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$size" ]; then
+      echo "no room for a copy" >&2; exit 1;
+    fi;
+    free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
+    free=${free% kB};
+    g=/sys/fs/cgroup; m=$g/memory/memory;
+    max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null);
+    case $max in "" | max) ;; *)
+      used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null);
+      cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file);
+      cache=${cache#* }; own=$(((max - used + cache) / 1024));
+      [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
+    esac;
+    chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
+    if dump "$1" "$2" $d/db; then cat $d/db; else
+      echo "warning: saving the clustered file, which is not verified;" >&2;
+      echo "to verify and convert it, run: ovnswap convert FILE NEW_FILE" >&2;
+      cat "$file";
+    fi;
+    code=$?; rm -rf $d; exit $code
+  '
+  schema=OVN_Northbound
+  [ "$1" = nb ] || schema=OVN_Southbound
+  k exec "$(pod_on "$node")" -c ovn-central -- \
+    sh -c "$copy" sh "$1" "$schema" >"$file" && [ -s "$file" ] &&
+    say "  $file" && exit 0
+  fail "the backup failed, and $file is incomplete"
+)

@@ -1,0 +1,47 @@
+# Restart the clients, and wait for them.
+
+# stale WORKLOAD [old]: print the client pods on Ready nodes that have outdated
+# OVN_DB_IPS. Without `old`, also print the pods that are not Ready.
+stale() (
+  ip='.env[?(@.name=="OVN_DB_IPS")].value}'
+  new=$(k get "$1" -o "jsonpath={.spec.template.spec.containers[*]$ip")
+  app=$(k get "$1" -o 'jsonpath={.spec.template.metadata.labels.app}')
+  [ -n "$new" ] && [ -n "$app" ] ||
+    query_failed "error: failed to read OVN_DB_IPS or the app label of $1"
+  live=$(live_nodes) || query_failed "$live"
+  row='{.metadata.name}|{.spec.nodeName}|{.metadata.deletionTimestamp}|'
+  row="$row{.status.conditions[?(@.type==\"Ready\")].status}|"
+  rows=$(k get pod -l "app=$app" \
+    -o "jsonpath={range .items[*]}$row{.spec.containers[*]$ip{\"\\n\"}{end}") &&
+    [ -n "$rows" ] ||
+    [ "$(k get "$1" -o 'jsonpath={.status.desiredNumberScheduled}')" = 0 ] ||
+    query_failed "error: failed to list any pod with the label app=$app"
+  echo "$rows" |
+    awk -F'|' -v live="$live" -v new="$new" -v only="$2" '
+      index(live, " " $2 " ") == 0 { next }
+      $5 "" != new "" && $3 == "" { print $1 " has old OVN_DB_IPS"; next }
+      only == "" && ($4 != "True" || $3) { print $1 " is not Ready" }'
+)
+
+wait_clients() { until_so 600 "$1" stale "deployment/$1"; }
+
+# restart_agents DAEMONSET COUNT: wait for the rollout. If the DaemonSet cannot
+# finish it alone, delete its outdated pods, COUNT at a time.
+restart_agents() (
+  how=$(k get daemonset "$1" -o 'jsonpath={.spec.updateStrategy.type}')
+  down=$(kubectl get node --no-headers | awk '$2 ~ /^NotReady/ { print $1 }')
+  [ -z "$down" ] || say "  Skipping nodes that are NotReady: $down"
+  if [ "$how" != OnDelete ] && [ -z "$down" ]; then
+    k rollout status "daemonset/$1" || exit
+  fi
+  while outdated=$(stale "daemonset/$1" old) || fail "$outdated"
+    [ -n "$outdated" ]; do
+    echo "$outdated" | head -n "$2" | while read -r pod _; do
+      k delete pod "$pod" --wait=false
+    done
+    until_so 300 "$1" unready_of "daemonset/$1" || exit
+  done
+  until_so 300 "$1" stale "daemonset/$1"
+)
+
+unready_of() { stale "$1" | grep -v 'has old OVN_DB_IPS' || true; }

@@ -1,0 +1,89 @@
+# Pause, resume and scale the ovn-central Deployment.
+
+# override_min_ready: set minReadySeconds to 30. Save the previous value in an
+# annotation, from which restore_min_ready or ovnswap resume restores it.
+override_min_ready() (
+  now=$(central '{.spec.minReadySeconds}') || fail 'failed to read ovn-central'
+  case $now in
+    30) ;;
+    '' | 0) patch_min_ready 30 null ;;
+    *) patch_min_ready 30 "\"$now\"" ;;
+  esac
+)
+
+restore_min_ready() (
+  path="{.metadata.annotations['ovnswap/previous-min-ready-seconds']}"
+  now=$(central '{.spec.minReadySeconds}') && saved=$(central "$path") ||
+    fail 'failed to read ovn-central'
+  printf '%s\n' "$saved" | grep -Eqx '[0-9]+' || saved=0
+  [ "$now" != 30 ] || [ "$saved" = 30 ] || patch_min_ready "$saved" null
+)
+
+patch_min_ready() (
+  meta="{\"annotations\":{\"ovnswap/previous-min-ready-seconds\":$2}}"
+  k patch deployment ovn-central \
+    -p "{\"metadata\":$meta,\"spec\":{\"minReadySeconds\":$1}}"
+)
+
+# hold: pause the rollout, retrying for up to 60 seconds.
+hold() { until_so 60 'the rollout to pause' try_pause; }
+
+try_pause() {
+  [ "$(central '{.spec.paused}')" = true ] ||
+    k rollout pause deployment/ovn-central >&2 || echo 'kubectl failed'
+}
+
+# release: resume the rollout if it is paused.
+release() {
+  paused=$(central '{.spec.paused}') || fail 'failed to read ovn-central'
+  [ "$paused" = true ] || return 0
+  k rollout resume deployment/ovn-central
+}
+
+# resume: resume the rollout permanently. Refuse if outdated pods remain,
+# because they would restart without health checks.
+resume() (
+  old=$(old_pods)
+  [ -z "$old" ] || fail "cannot resume the rollout with outdated pods: $old"
+  release
+)
+
+# scale_in_blocker REPLICAS: print a reason to wait if scaling down would delete
+# a Ready pod, or could delete the NotReady pod of a remaining member.
+# Kubernetes shrinks the largest ReplicaSet, and deletes unscheduled pods first.
+scale_in_blocker() (
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" | awk -F'|' -v n="$1" '
+    $7 == "" { all++; size[$8]++; idle[$8] += $5 != "True" }
+    $7 == "" { ready += $5 == "True"; unscheduled += $2 == "" }
+    END {
+      for (set in size) if (size[set] > most) most = size[set]
+      for (set in size) if (size[set] == most && idle[set] < all - n)
+        { print "scaling down would delete a Ready pod"; exit }
+      if (ready < n && unscheduled == 0) print "too few pods are Ready"
+    }'
+)
+
+# scale_in REPLICAS: scale down as soon as that deletes no Ready pod.
+scale_in() (
+  now=$(central '{.spec.replicas}') && [ -n "$now" ] ||
+    fail 'failed to read the replica count of ovn-central'
+  [ "$now" -gt "$1" ] || exit 0
+  until_so 180 'a pod that is safe to delete' scale_in_blocker "$1" &&
+    k scale deployment ovn-central --replicas="$1"
+)
+
+no_pod() { [ -n "$(pod_on "$1")" ] || echo 'not scheduled yet'; }
+
+wait_pod() { until_so 120 "a pod on $1" no_pod "$1" && in_order; }
+
+still_ready() (
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" |
+    awk -F'|' -v n="$1" '$2 == n && $7 == "" && $5 == "True" { print $1 }'
+)
+
+wait_not_ready() {
+  until_so 180 "the pod on $1 to be NotReady" still_ready "$1" && return
+  pod=$(pod_on "$1") && [ -n "$pod" ] && k delete pod "$pod"
+}

@@ -1,0 +1,59 @@
+# Check and rename a node's database files.
+
+# quoted_directory: print the database directory as one shell word, for a
+# command that the operator pastes on a node.
+quoted_directory() (
+  [ -n "$directory" ] || fail 'the database directory is unknown'
+  [ "$(printf '%s\n' "$directory" | wc -l)" -eq 1 ] ||
+    fail 'the database directory contains a line break'
+  printf '%s\n' "$directory" |
+    sed "\\|[^A-Za-z0-9_./-]|{ s/'/'\\\\''/g; s/.*/'&'/; }"
+)
+
+# clear_files NODE IP: ask the operator to rename the database files on NODE.
+clear_files() (
+  for db in nb sb; do
+    server=$(listed "$db" "$2") || fail "$server"
+    [ -z "$server" ] || fail "$2 is still a member of $db"
+  done
+  quoted=$(quoted_directory) || exit
+  person "On $1, run:  if [ \"\$(ip addr show to $2)\" ]; \
+then cd $quoted && \
+for f in ovnnb_db.db ovnnb_db.hdr ovnsb_db.db ovnsb_db.hdr; \
+do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done; \
+else echo wrong node; fi"
+)
+
+# would_found IP nb|sb: without a database file, the first node in NODE_IPS
+# bootstraps a second cluster or fails to start, unless another node in that
+# list is the leader. If so, transfer leadership, print why and fail.
+would_found() (
+  rows=$(pods) || query_failed "$rows"
+  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
+  own=$(echo "$rows" | awk -F'|' -v ip="$1" '$3 == ip && $7 == "" { print $8 }')
+  for db in nb "$2"; do
+    leader=$(ask "$db" | read_raft leader)
+    [ -n "$leader" ] || query_failed "$db has no leader"
+    at=$(echo "$rows" | awk -F'|' -v n="$leader" '$2 == n { print $3; exit }')
+    for list in $new $own; do
+      case $list, in "$1",*) ;; *) continue ;; esac
+      case ${list#"$1"}, in *",$at,"*) continue ;; esac
+      transfer_leadership "$db" "$leader"
+      query_failed "$1 would not find the $db leader $leader in its NODE_IPS"
+    done
+  done
+)
+
+# set_aside nb|sb NODE IP: rename the database files through the pod on NODE. If
+# that fails, ask the operator to do it on the node.
+set_aside() (
+  until_so 60 'a leadership transfer' would_found "$3" "$1" || exit
+  move="for f in ovn$1_db.db ovn$1_db.hdr; \
+do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done"
+  pod=$(still_ready "$2") || fail "$pod"
+  [ -n "$pod" ] &&
+    k exec "$pod" -c ovn-central -- sh -ec "cd /etc/ovn; $move" && exit 0
+  quoted=$(quoted_directory) || exit
+  person "On $2, run:  if [ \"\$(ip addr show to $3)\" ]; \
+then cd $quoted && $move; else echo wrong node; fi"
+)

@@ -1,0 +1,31 @@
+# Remove a server from a database.
+
+# listed nb|sb IP: print the Raft addresses that other members list at IP.
+listed() (
+  at=$(ask "$1" | read_raft at "$2") || query_failed "$at"
+  [ -z "$at" ] || echo "$at" | sort -u
+)
+
+# kick nb|sb IP: remove the server by its Raft address through another member,
+# and wait until no member lists it. A pod that has left one database fails its
+# health check, which also stops its other server. Between the two kicks, a
+# minority of the servers may therefore be down.
+kick() (
+  db=OVN_Northbound other=sb asked=half then=trouble
+  [ "$1" = nb ] || db=OVN_Southbound other=nb
+  [ -z "$(listed "$other" "$2")" ] || asked=trouble then=half
+  server=$(listed "$1" "$2") || fail "$server"
+  if [ -n "$server" ]; then
+    until_so 90 "$1" trouble_of "$1" "$2" || exit
+    [ "$(echo "$server" | wc -l)" -eq 1 ] ||
+      fail "two servers are configured at $2"
+    leader=$(ask "$1" | read_raft leader)
+    pod=$(pods | awk -F'|' -v ip="$2" -v leader="$leader" \
+      '$3 != ip && $5 == "True" { pod = $1; if ($2 == leader) exit }
+       END { print pod }')
+    k exec "$pod" -c ovn-central -- ovn-appctl -t "/var/run/ovn/ovn$1_db.ctl" \
+      cluster/kick "$db" "$server" || exit
+  fi
+  asked=$then
+  until_so 60 "$1" listed "$1" "$2" && until_so 60 "$1" trouble_of "$1"
+)

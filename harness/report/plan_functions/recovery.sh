@@ -1,0 +1,53 @@
+# Stop ovn-central for a recovery, and reset its clients afterwards.
+
+# running_pods: print the ovn-central pods that remain on Ready nodes.
+running_pods() (
+  live=$(live_nodes) || query_failed "$live"
+  rows=$(pods stopped) || query_failed "$rows"
+  echo "$rows" | awk -F'|' -v live="$live" \
+    '$2 && index(live, " " $2 " ") { print $1 " runs on " $2 }'
+)
+
+# stop_central nb|sb... [-- CLUSTER...]: scale ovn-central to zero. Refuse if
+# one of the databases has a leader, unless it is in one of the given clusters,
+# which were bootstrapped after the data was lost.
+stop_central() (
+  rows=$(pods stopped) || fail "$rows"
+  for db in "$@"; do
+    [ "$db" != -- ] || break
+    [ -n "$rows" ] || break
+    replies=$(ask "$db")
+    unknown=$(echo "$replies" | grep -E \
+      '^(error: kubectl|Unable to connect|The connection)|Forbidden|Unauthorized')
+    [ -z "$unknown" ] || fail "failed to check for a leader of $db: $unknown"
+    # An interactive bash cannot parse a multi-line string inside "$(...)".
+    program='/^Cluster ID:/ { cluster = substr($4, 2, 36) }
+      /^Role: leader/ && index(made, " " cluster " ") == 0'
+    [ -z "$(echo "$replies" | awk -v made=" $* " "$program")" ] ||
+      fail "$db has a leader, so it does not need recovery"
+  done
+  k scale deployment ovn-central --replicas=0 &&
+    until_so 300 'ovn-central to stop' running_pods
+)
+
+# reset_agents: reset the sb index that each ovn-controller remembers. Otherwise
+# it rejects the new, shorter log as stale data. Nodes that are down are
+# skipped, because a restart also resets the index.
+reset_agents() (
+  live=$(live_nodes) || fail "$live"
+  row='{.metadata.name}|{.spec.nodeName}{"\n"}'
+  agents='app in (ovs,ovs-dpdk)'
+  rows=$(k get pod -l "$agents" -o "jsonpath={range .items[*]}$row{end}") &&
+    [ -n "$rows" ] || fail 'failed to list any pod with label app=ovs'
+  left=$(echo "$rows" | while IFS='|' read -r pod node; do
+    case $live in *" $node "*) ;; *) continue ;; esac
+    until_so 60 "$pod" try_reset_controller "$pod" || echo "$pod"
+  done)
+  [ -z "$left" ] || fail "failed to reset ovn-controller in:" $left
+)
+
+try_reset_controller() {
+  k exec "$1" -c openvswitch -- \
+    ovn-appctl -t ovn-controller sb-cluster-state-reset >/dev/null 2>&1 ||
+    echo 'ovn-controller is not responding'
+}

@@ -1,0 +1,89 @@
+# Run the steps in order, prompt the operator and record the progress.
+
+# person TEXT: print TEXT and wait until the operator enters go. Discard any
+# input that was pasted earlier, so that it is not taken as the confirmation.
+person() (
+  say "$1"
+  tty=$(stty -g </dev/tty) || fail 'confirmation requires a terminal'
+  stty -icanon min 0 time 3 </dev/tty
+  lost=''
+  while [ -n "$(dd bs=4096 count=1 2>/dev/null </dev/tty)" ]; do lost=yes; done
+  stty "$tty" </dev/tty
+  [ -z "$lost" ] ||
+    say "  Ignored the remaining pasted lines. Paste again from step $next."
+  while printf 'Type go to continue: ' >/dev/tty; do
+    IFS= read -r answer </dev/tty || exit 1
+    [ "$answer" != go ] || exit 0
+  done
+)
+
+# person_runs TEXT COMMAND: ask the operator to run a kubectl command.
+person_runs() { person "$1: $(restrict_to_cluster "$2")"; }
+
+# Run the command in $1, then ask the operator to wait for the condition
+# in $2.
+typed() { say "+ $1" && eval "$1" && person "Wait until $2"; }
+
+# step NUMBER TITLE COMMAND...: run the step only if it is the next one.
+step() {
+  [ "$1" -ge "$next" ] || return 0
+  if [ "$1" -gt "$next" ]; then
+    say "step $1 was not run, because step $next must run first"
+    return 1
+  fi
+  title=$2
+  shift 2
+  say "step $next: $title"
+  verify_cluster && { note running; pinned "$@"; } &&
+    next=$((next + 1)) && return 0
+  stopped $?
+  case $- in *i*) return 1 ;; esac
+  exit 1
+}
+
+# stopped CODE: report where the script stopped and how to resume. Exit code 3
+# means that a new plan is required.
+stopped() {
+  note stopped
+  case $unsafe in
+    *" $next "*) say 'It is not safe to stop here. Continue soon.' ;;
+  esac
+  if [ "$1" = 3 ]; then
+    say "STOPPED at step $next. Run ovnswap status, then create a new plan."
+  else
+    say "STOPPED at step $next. To continue, run:" \
+      "sh $script $next${resume_uid:+ $resume_uid}"
+  fi
+}
+
+# note STATE: record progress on the Lease ovnswap, as ovnswap apply does, so
+# that ovnswap status can show it. The records of other runs are kept.
+note() (
+  [ -n "$changes" ] && [ -n "$verified_uid" ] || exit 0
+  export KUBECONFIG="$ovnswap_kubeconfig"
+  # Before a step runs, the cluster has just been verified.
+  [ "$1" = running ] || [ "$(query_uid)" = "$verified_uid" ] || exit 0
+  path="{.metadata.annotations['ovnswap/runs']}"
+  runs=$(k get lease ovnswap -o "jsonpath=$path") ||
+    kubectl -n "$ns" create -f - <<END || exit 0 # Keep unread records.
+{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+ "metadata": {"name": "ovnswap"}, "spec": {}}
+END
+  own="{\"run_id\":\"$run\",$record,\"step\":\"$next/$steps $title\","
+  own="$own\"who\":\"$(id -un)\",\"host\":\"$(uname -n)\",\"state\":\"$1\"}"
+  others=$(printf %s "$runs" | sed "s/,*{\"run_id\":\"$run\"[^}]*}//
+    s/]\$//; s/^\[,*//")
+  k annotate lease ovnswap --overwrite "ovnswap/runs=[$others${others:+,}$own]"
+) >/dev/null 2>&1
+
+# phase NUMBER TEXT: ask for confirmation before step NUMBER.
+phase() {
+  [ "$1" -le "$next" ] || return 0
+  title=$2
+  if [ "$1" -lt "$next" ] || person "$2"; then
+    changes=yes
+    return 0
+  fi
+  case $- in *i*) return 1 ;; esac
+  exit 1
+}
