@@ -13,6 +13,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
+from harness.rehearsal._export import Export
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import NODE_ROLES
 from harness.tape import Edit, ScheduleSource, Tape, Turn
@@ -96,6 +97,7 @@ class Case:
         depth, edits, turns: Further parameters of the random delays (:class:`harness.tape.ScheduleSource`).
         core: Whether to use partial healing. Faults then last until the end of the run, when a random subset of the
             affected nodes is healed and the others stay broken (:mod:`harness.rehearsal.faults.partial_heal`).
+        export: The exported script or runbook whose text is executed instead of the steps of ``wanted``.
     """
 
     wanted: PlanRequest
@@ -109,6 +111,7 @@ class Case:
     edits: tuple[Edit, ...] = ()
     turns: tuple[Turn, ...] = ()
     core: bool = False
+    export: Export | None = field(default=None, repr=False)
 
     @property
     def source(self) -> ScheduleSource:
