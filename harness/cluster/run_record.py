@@ -64,6 +64,10 @@ class RunRecord:
     """Whether the run also fixes inconsistencies left by an incomplete change."""
     back: bool = False
     """Whether the run rolls back an earlier run. This includes resuming an interrupted rollback."""
+    node_address: str = ""
+    """The address of ``node``, by which the run can continue if the Node object is deleted. Older records lack it."""
+    spare_address: str = ""
+    """The address of the new node of a replacement, by which a rollback can remove it if its Node object is deleted."""
 
     @property
     def subject(self) -> str:

@@ -12,10 +12,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, health
+from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import DONE, RunRecord, current_user, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
+from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
@@ -25,6 +27,7 @@ from harness.operations.history import (
     read_run_record,
     resume_advice,
     rollback_request,
+    with_recorded_address,
 )
 from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
@@ -32,6 +35,7 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report.run_outcome import RunOutcome
+from harness.runner.runner import procedure_option
 from harness.util.quoting import word
 
 AT_SAFE_POINT = "the cluster is at a safe point"
@@ -57,6 +61,7 @@ def apply_change(
     validate_request(plan_request)
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
+            plan_request = with_recorded_address(plan_request, locked)
             outcome = locked.run_plan(
                 plan_request, plan_request.saved or (expected(locked.executor) if expected else None)
             )
@@ -100,7 +105,9 @@ def resume_change(
     journal_record = read_run_record(journal, cluster.uid) if journal is not None else None
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            record = journal_record or last_unfinished_run(locked)
+            record, view = journal_record or last_unfinished_run(locked), locked.executor.view()
+            _require_new_node(record, view)
+            record = with_inferred_address(record, view)
             record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)
             request = request_to_continue(
                 record, procedure, f"resume {word(str(journal))}" if journal_record else "resume"
@@ -172,7 +179,10 @@ def abort_inactive_run(
     notify = callbacks.on_message
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            record = last_unfinished_run(locked)
+            record, current = last_unfinished_run(locked), locked.executor.view()
+            if back and not record.back:
+                _require_old_node(record, current)
+            record = with_inferred_address(record, current)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
             is_rollback = back and record.back
             action = (
@@ -210,6 +220,23 @@ def abort_inactive_run(
     return ChangeResult(ResultKind.PLAN_RAN, outcome)
 
 
+def _require_new_node(record: RunRecord, view: ClusterView) -> None:
+    """Raise :class:`BadInput` if the run cannot finish because the node that it adds was deleted."""
+    if name := find_deleted_new_node(record, view):
+        todo = "ovnswap status" if record.back else "roll the run back: ovnswap abort --rollback"
+        raise BadInput(f"cannot resume {record.words}: node {name} not found", why="its Node was deleted", todo=todo)
+
+
+def _require_old_node(record: RunRecord, view: ClusterView) -> None:
+    """Raise :class:`Refused` if the run cannot be rolled back because the node that it removes was deleted."""
+    if (name := find_deleted_old_node(record, view)) and not is_ip(name):
+        raise Refused(
+            f"cannot roll back {record.words}: node {name} was deleted",
+            why="the node would have to rejoin as a member",
+            todo=f"finish the run: ovnswap resume{procedure_option(record.procedure)}",
+        )
+
+
 def _is_at_safe_point(locked: LockedCluster, request: PlanRequest) -> bool:
     view = locked.executor.view()
     plan = build_plan(request, view, locked.executor.files)
@@ -236,6 +263,9 @@ def _roll_back(
             problem = f"cannot roll back {forward.description}: {rejoining.name} is not Ready"
             todo = f"start {rejoining.name}, then: ovnswap abort --rollback; or finish the run: ovnswap resume"
             raise Refused(problem, why="the node would have to rejoin as a member", todo=todo)
+        if rollback.verb != PlanVerb.ADD and view.node(rollback.node) is None:
+            # The run cannot continue without its new node, so only wait for the rollback's preflight checks.
+            return locked.run_plan(rollback, timeout=SETTLE_TIMEOUT, back=True)
         notify("a rollback is not possible from the current state, so the run first continues until it is")
         until = "a rollback is possible"
         outcome = locked.run_plan(forward, should_stop=can_roll_back, until=until, timeout=SETTLE_TIMEOUT)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -149,9 +149,12 @@ class RunJournal(FileJournal):
 
 def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
     """Return the record of a run that is about to start."""
+    request = PlanRequest.from_plan(plan)
+    addresses = {target.node: target.address for target in (plan.old, plan.new) if target is not None}
     return RunRecord(
         run_id=settings.run_id,
-        **PlanRequest.from_plan(plan).to_record_fields(),
+        **replace(request, node_address=addresses.get(request.node, "")).to_record_fields(),
+        spare_address=addresses.get(request.spare, ""),
         command=settings.command,
         digest=plan.digest,
         who=current_user(),

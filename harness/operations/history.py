@@ -15,6 +15,7 @@ from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
+from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
@@ -44,7 +45,13 @@ def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanReque
     verb = {"remove": "add", "add": "remove"}.get(record.verb, record.verb)
     node, spare = (record.spare, record.node) if record.spare else (record.node, "")
     return PlanRequest(
-        ProcedureName.GUARDED, verb, node, spare, accept_stall or record.accept_stall, at_once=record.at_once
+        ProcedureName.GUARDED,
+        verb,
+        node,
+        spare,
+        accept_stall or record.accept_stall,
+        at_once=record.at_once,
+        node_address=record.spare_address if record.spare else record.node_address,
     )
 
 
@@ -110,7 +117,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
-    option = procedure_option(record.procedure)
+    record, option = with_inferred_address(record, view), procedure_option(record.procedure)
     try:
         # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead,
         # which has the same preflight checks.
@@ -127,7 +134,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     central = view.workload(CENTRAL)
     can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
-    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if can_roll_back(record.verb, record.node) else ()
+    is_reversible = can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
+    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if is_reversible else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
     return IncompleteChange(
         f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
@@ -146,9 +154,19 @@ def last_unfinished_run(work: LockedCluster) -> RunRecord:
     return record
 
 
+def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRequest:
+    """Return ``request`` with the address of its old node, if it repeats the command of the unfinished run."""
+    record = run_record.unfinished(locked.lock.runs)
+    if record is None or record.words != request.description:
+        return request
+    address = record.node_address or with_inferred_address(record, locked.executor.view()).node_address
+    return replace(request, node_address=address)
+
+
 def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
     try:
-        build_reference_plan(PlanRequest.from_record(record), executor.view(), executor.files)
+        view = executor.view()
+        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, executor.files)
     except OvnswapError as error:
         return isinstance(error, NothingToDo)
     return False

@@ -17,10 +17,11 @@ from harness.operations.apply import SETTLE_TIMEOUT, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.changes import mark_done, require_health, validate_request
 from harness.operations.connection import ClusterRef
-from harness.operations.history import describe_run, rollback_request
+from harness.operations.history import describe_run, rollback_request, with_recorded_address
 from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
 from harness.procedures.request import PlanRequest
+from harness.report.run_outcome import RunOutcome
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back
 
 FINAL_EXIT_CODES = (ExitCode.FAILED, ExitCode.USAGE, ExitCode.REFUSED, ExitCode.STOPPED_SAFE)
@@ -69,18 +70,27 @@ def _attempt(
     if unfinished is None and _was_node_deleted_after_change(locked, request):
         reason = f"an earlier run completed this change, and node {request.node} no longer exists"
     else:
+        request = with_recorded_address(request, locked)
         try:
             outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT if unfinished is not None else 0.0)
         except NothingToDo as done:
             reason = done.seen
         else:
-            return ChangeResult(ResultKind.PLAN_RAN, outcome)
+            return ChangeResult(ResultKind.PLAN_RAN, _retry_if_old_node_was_deleted(locked, outcome))
     callbacks.on_message(f"nothing to do: {reason}")
     if unfinished is not None:
         mark_done(locked, unfinished)
     else:
         require_health(locked)
     return ChangeResult(ResultKind.NOTHING_TO_DO)
+
+
+def _retry_if_old_node_was_deleted(locked: LockedCluster, outcome: RunOutcome) -> RunOutcome:
+    """Make the error retryable if a step failed to find the old node. The next attempt uses the recorded address."""
+    error, old = outcome.error, outcome.plan.old
+    if not isinstance(error, BadInput) or old is None or locked.executor.view().node(old.node) is not None:
+        return outcome
+    return replace(outcome, error=StepFailed(error.seen, why=error.why, todo="rerun this command to resume"))
 
 
 def _require_repeatable(request: PlanRequest, settings: RunSettings) -> None:

@@ -301,7 +301,7 @@ def _run_checks(
     yield from plan_checks.check_incomplete_changes(view, [node.address for node in targets])
     yield from plan_checks.check_raft_health(view, ignore=[node.address for node in ignored])
     yield from plan_checks.check_pods(
-        view, [node.name for node in ignored], old.name if old is not None and not alive else ""
+        view, _find_pod_node_names(view, ignored), old.name if old is not None and not alive else ""
     )
     if old is not None and not options.mend:
         yield from (
@@ -334,6 +334,16 @@ def _run_checks(
     if not best.order.steps and not is_done:
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state")
+
+
+def _find_pod_node_names(view: ClusterView, nodes: list[Node]) -> list[str]:
+    """Return the node names by which pods refer to ``nodes``.
+
+    A deleted Node is named by its address, but its pod keeps the original name until Kubernetes removes the pod.
+    """
+    deleted = {node.address for node in nodes if not lookup.has_node_object(view, node)}
+    orphaned = [pod.node for pod in view.pods_of(CENTRAL) if pod.node and pod.address in deleted]
+    return [*(node.name for node in nodes), *orphaned]
 
 
 def _build_restore_commands(view: ClusterView, node: Node) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from functools import cache
 from typing import Any
 
@@ -16,7 +16,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Refused
 from harness.procedures import careless, documented
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
-from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.plan import Plan, Target, is_python_procedure
 from harness.procedures.planning._step_checks import STALL
 from harness.procedures.planning.python_preflight import generate_plan, recheck_stored_plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
@@ -59,6 +59,8 @@ class PlanRequest:
     saved: Plan | None = None
     function: PythonProcedure | None = None
     """The code of a Python procedure. It is set only from the command line, and is never stored."""
+    node_address: str = field(default="", repr=False)
+    """The address that ``node`` had when the change started. It identifies an old node whose Node object is deleted."""
 
     @property
     def description(self) -> str:
@@ -135,7 +137,7 @@ class PlanRequest:
 
 
 _RECORDED_FIELDS = tuple(
-    field.name for field in fields(PlanRequest) if field.name not in ("given", "saved", "function")
+    entry.name for entry in fields(PlanRequest) if entry.name not in ("given", "saved", "function")
 )
 
 
@@ -145,6 +147,8 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
+    if wanted.given is None and _has_lost_old_node(wanted, view):
+        return _plan_by_address(wanted, view, look)
     if is_python_procedure(wanted.procedure):
         return _build_python_plan(wanted, view, look)
     if wanted.given is not None:
@@ -155,7 +159,32 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
 
 def build_reference_plan(request: PlanRequest, view: ClusterView, inspect_files: FileInspector) -> Plan:
     """Return the plan of ovnswap's own (guarded) procedure for the same operation and nodes as ``request``."""
-    return _run_built_in_procedure(replace(request, procedure=ProcedureName.GUARDED), view, inspect_files)
+    reference = replace(request, procedure=ProcedureName.GUARDED, given=None, saved=None, function=None)
+    return build_plan(reference, view, inspect_files)
+
+
+def _has_lost_old_node(request: PlanRequest, view: ClusterView) -> bool:
+    """Check whether the old node's Node object was deleted, or was replaced by one with another address."""
+    if request.verb not in (PlanVerb.REMOVE, PlanVerb.REPLACE) or request.node_address in ("", request.node):
+        return False
+    node = view.node(request.node)
+    return node is None or node.address != request.node_address
+
+
+def _plan_by_address(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:
+    """Plan the removal of the member at the recorded address. The plan and its run record keep the node's name.
+
+    Raise :class:`Refused` if another Node has that address now, because the plan would then change that node.
+    """
+    by_address = replace(request, node=request.node_address, node_address="")
+    if (successor := view.node_at(request.node_address)) is not None:
+        command = replace(by_address, node=successor.name, from_kubernetes=False).quoted_arguments
+        raise Refused(
+            f"the address {request.node_address} of {request.node} now belongs to node {successor.name}",
+            why=f"continuing would remove the ovn-central label from {successor.name} and rename its database files",
+            todo=f"if that is acceptable, run: ovnswap apply {command}",
+        )
+    return replace(build_plan(by_address, view, read_files), old=Target(request.node, request.node_address))
 
 
 def _build_python_plan(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:

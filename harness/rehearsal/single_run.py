@@ -272,7 +272,8 @@ class RehearsalRun:
         is_rerun = bool(self._outcomes) and self._outcomes[-1] != "done"
         if is_rerun and is_guarded(self._request.procedure) and self._request.verb in MEMBERSHIP_VERBS:
             view = add_file_damage(self._lab, view)  # A fault may have damaged a file, and `apply` would detect that.
-        plan = build_plan(self._request, view, self._lab.files)
+        # A real rerun finds the address of a deleted Node in the run record.
+        plan = build_plan(replace(self._request, node_address=self._injector.deleted_address), view, self._lab.files)
         return mutations.apply_mutation(plan, self._case.mutation, view) if self._case.mutation else plan
 
     def _record_outcome(self, outcome: str, reason: str, action_count: int = 0) -> None:

@@ -71,7 +71,7 @@ def other_explanations() -> list[Explanation]:
     only when an ID is not in :func:`explanations`.
     """
     from harness.invariants import CATALOGUE as PROPERTIES
-    from harness.rehearsal.faults.catalogue import FAULTS
+    from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 
     rules = document_sections("harness", "addons/runbooks/lint/rules.md")
     glossary = resources.files("harness.report").joinpath("words.txt").read_text("utf-8")
@@ -86,7 +86,7 @@ def other_explanations() -> list[Explanation]:
             _short_explanation(invariant.id, f"invariant: {invariant.statement}", "", invariant.source)
             for invariant in PROPERTIES
         ),
-        *(_short_explanation(fault.name, f"injected fault: {fault.words}") for fault in FAULTS.values()),
+        *(_short_explanation(fault.name, f"injected fault: {fault.words}") for fault in SELECTABLE_FAULTS.values()),
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
     ]
 
@@ -103,9 +103,9 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
     """
     check_writable(path)
     if name == "faults":
-        from harness.rehearsal.faults.catalogue import FAULTS
+        from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 
-        entries = [_short_explanation(item.name, item.words) for item in FAULTS.values()]
+        entries = [_short_explanation(item.name, item.words) for item in SELECTABLE_FAULTS.values()]
     else:
         entries = list(explanations()) if name is None else [find_explanation(name)]
     if form == "json":

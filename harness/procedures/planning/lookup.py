@@ -9,7 +9,7 @@ from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.problem_tags import ProblemKind
 from harness.errors import BadInput
 from harness.procedures.plan import Target
-from harness.util.tagged_text import tag
+from harness.util.tagged_text import has_tag, tag
 
 _NODE_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
@@ -50,7 +50,21 @@ def find_old_node(view: ClusterView, name: str) -> Node:
     """Return the node to remove. An unknown address is accepted, because an interrupted run may have removed it."""
     if is_ip(name) and view.node_at(name) is None:
         return Node(name, name, ready=False)
-    return find_node(view, name)
+    try:
+        return find_node(view, name)
+    except BadInput as error:
+        if has_tag(error.seen, ProblemKind.NODE_NOT_FOUND) and (addresses := find_addresses_without_node(view)):
+            error.todo = f"if its Node was deleted, specify its address ({' or '.join(addresses)}); or {error.todo}"
+        raise
+
+
+def find_addresses_without_node(view: ClusterView) -> list[str]:
+    """Return the addresses that a Raft configuration, NODE_IPS or OVN_DB_IPS contains, but that no Node has."""
+    hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
+    for environment in (*(workload.env for workload in view.workloads), *(pod.env for pod in view.pods)):
+        for variable in ("NODE_IPS", "OVN_DB_IPS"):
+            hosts.update(split_list(environment.get(variable, "")))
+    return sorted(host for host in hosts if is_ip(host) and view.node_at(host) is None)
 
 
 def has_node_object(view: ClusterView, node: Node) -> bool:

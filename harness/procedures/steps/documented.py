@@ -214,10 +214,16 @@ class Unlabel(Step):
 
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
-        return node is not None and self.key not in node.labels
+        if node is None:  # A cloud controller deleted the Node. In a user's code, the name is more likely a mistake.
+            return self.origin is None
+        return self.key not in node.labels
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        executor.label_node(self.node, self.key, None)
+        try:
+            executor.label_node(self.node, self.key, None)
+        except StepFailed:
+            if not self.satisfied(executor.view()):  # The Node may have been deleted since the last poll.
+                raise
 
     def done_when(self, view: ClusterView) -> str:
         return (

@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gi
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
 from harness.cluster.placement import is_reserved
-from harness.errors import StepFailed
+from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, require_node_arguments
@@ -44,7 +44,7 @@ class ClearFiles(Step):
     files.
 
     The step waits two minutes for an unresponsive node, which may be booting. It then skips the node, and reports that
-    the files must be cleared before the node is labeled again.
+    the files must be cleared before the node is labeled again. It also skips a node whose Node object was deleted.
     """
 
     node: str
@@ -89,7 +89,15 @@ class ClearFiles(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
+        try:
+            return self._clear(executor, view)
+        except (BadInput, StepFailed):
+            # In a user's code, an unknown name is more likely a mistake than a deleted Node.
+            if self.origin is not None or executor.view().node(self.node) is not None:
+                raise
+        return Reply(0, f"node {self.node} was deleted: clear {self.directory} on that machine before it reconnects")
 
+    def _clear(self, executor: Executor, view: ClusterView) -> Reply:
         def read_files() -> NodeFiles | None:
             return files if (files := executor.files(self.node)).names is not None else None
 

@@ -32,6 +32,7 @@ class OperatorFault(Enum):
     - REINSTALL is an install script, which also restores the node labels.
     - TEMPLATE changes the pod template of ovn-central, so every pod must be replaced.
     - HOLDS pauses the rollout of ovn-central, and LETS_GO resumes it.
+    - NODE_DELETED is a cloud controller that terminates the old node's machine and deletes its Node object.
 
     LOCK, SLOW and CLOCK are a lost cluster lock, slow responses and a jump of the Kubernetes clock. They model how the
     executor for real clusters reacts to those events. tests/integration/operations/test_random_interference.py injects
@@ -55,6 +56,7 @@ class OperatorFault(Enum):
     LOCK = "lock"
     SLOW = "slow"
     CLOCK = "clock"
+    NODE_DELETED = "node-deleted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,7 @@ class NamedFault:
 
     Attributes:
         words: A human-readable description.
-        faults: For a fault on a node, the (delay in simulated seconds, fault kind) pairs to inject.
+        faults: If the fault affects a node, the (delay in simulated seconds, fault kind) pairs to inject.
         hands: The operator fault or interference to simulate, or None for a fault on a node.
         setup_fault: A fault kind that is applied to every node before the plan starts, such as saving a copy of its
             files.
@@ -161,13 +163,29 @@ _ALL_FAULTS = (
 )
 
 FAULTS = {fault.name: fault for fault in _ALL_FAULTS}
+"""The faults that a rehearsal selects by default.
+
+Adding one changes the runs that a seed or ``--runs`` selects, and makes earlier receipts incomplete.
+"""
+
+_OPTIONAL_FAULTS = (
+    NamedFault(
+        "old-node-gone",
+        "the old node loses power permanently, and its Node object is deleted (only if selected by name)",
+        ((0.0, _F.NODE_DOWN),),
+        hands=OperatorFault.NODE_DELETED,
+    ),
+)
+
+SELECTABLE_FAULTS = FAULTS | {fault.name: fault for fault in _OPTIONAL_FAULTS}
+"""All faults that ``--faults`` and ``--at`` accept."""
 
 
 def get_fault(name: str) -> NamedFault:
-    """Return the fault called ``name``. Raises :class:`BadInput` if it is not in :data:`FAULTS`."""
-    if name not in FAULTS:
-        raise BadInput(f"unknown fault {name!r}", todo=f"choose from {', '.join(FAULTS)}")
-    return FAULTS[name]
+    """Return the fault called ``name``. Raises :class:`BadInput` if it is not in :data:`SELECTABLE_FAULTS`."""
+    if name not in SELECTABLE_FAULTS:
+        raise BadInput(f"unknown fault {name!r}", todo=f"choose from {', '.join(SELECTABLE_FAULTS)}")
+    return SELECTABLE_FAULTS[name]
 
 
 NODE_ROLES = (

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import NoReturn, TypeVar
+from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
@@ -19,7 +19,7 @@ from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import MarkKind
 from harness.errors import BadInput, Inconclusive, StepFailed
-from harness.executor import LabExecutor, WaitTimeout
+from harness.executor import LabExecutor, NodeCommands, WaitTimeout
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
 from harness.invariants.actions import AUTOMATION, MUTATING_METHODS
 from harness.procedures.plan import is_guarded
@@ -165,6 +165,8 @@ class FaultInjector(ExecutorWrapper):
         self._injected: list[InjectedFault] = []
         self.affected_nodes: dict[str, None] = {}
         self.unhealed_nodes: tuple[str, ...] = ()
+        self.deleted_address = ""
+        """The address of the old node, if a fault has deleted its Node object."""
         self._broken_nodes: dict[str, None] = {}
         self._healed = False
         self._faults_end_at = 0.0
@@ -412,6 +414,8 @@ class FaultInjector(ExecutorWrapper):
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.hands is None:
             self._inject_node_fault(fault, injected, node)
+        elif fault.hands is OperatorFault.NODE_DELETED:
+            self._delete_old_node(injected)
         else:
             self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
             self._inject_operator_fault(injected, fault.hands)
@@ -514,6 +518,21 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied
+
+    def _delete_old_node(self, injected: InjectedFault) -> None:
+        """Power the old node off and delete its Node object. Healing does not bring the machine back."""
+        node = self._lab.view().node(self._case.old_node)
+        if node is None:
+            return
+        self._timeline.log_event(
+            self._lab.now(), f"{node.name}: power is lost, and the Node is deleted", MarkKind.FAULT
+        )
+        self._context.forgiven |= {node.address}
+        self.affected_nodes.pop(node.name, None)
+        self._broken_nodes.pop(node.name, None)
+        injected.inject(Fault(FaultKind.NODE_DOWN, (node.name,)))
+        cast(NodeCommands, self._lab).delete_node(node.name)
+        injected.changed, self.deleted_address = True, node.address
 
     def _revert(self, injected: InjectedFault, action: Callable[[LabExecutor], bool]) -> None:
         injected.changed = action(self._lab)

@@ -10,7 +10,7 @@ import pytest
 from harness.cli.commands.explain import explanations, find_explanation, format_explanation
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
-from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 
@@ -31,8 +31,8 @@ def test_explain_lists_all_entries_and_shows_one_by_id() -> None:
 
 def test_explain_lists_faults() -> None:
     lines = ovnswap("explain", "faults").stdout.splitlines()
-    assert [line.split()[0] for line in lines] == list(FAULTS)
-    assert FAULTS["node-loss"].words[:20] in lines[list(FAULTS).index("node-loss")]
+    assert [line.split()[0] for line in lines] == list(SELECTABLE_FAULTS)
+    assert SELECTABLE_FAULTS["node-loss"].words[:20] in lines[list(SELECTABLE_FAULTS).index("node-loss")]
 
 
 def test_explain_suggests_closest_id_for_typo() -> None:
