@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,7 +15,7 @@ from harness.executor import Capability, LabExecutor
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
-from harness.procedures.request import PlanRequest
+from harness.procedures.request import record_fields_for_plan
 from harness.report.run_live import Reporter
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
@@ -149,12 +149,9 @@ class RunJournal(FileJournal):
 
 def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
     """Return the record of a run that is about to start."""
-    request = PlanRequest.from_plan(plan)
-    addresses = {target.node: target.address for target in (plan.old, plan.new) if target is not None}
     return RunRecord(
         run_id=settings.run_id,
-        **replace(request, node_address=addresses.get(request.node, "")).to_record_fields(),
-        spare_address=addresses.get(request.spare, ""),
+        **record_fields_for_plan(plan),
         command=settings.command,
         digest=plan.digest,
         who=current_user(),

@@ -141,6 +141,16 @@ _RECORDED_FIELDS = tuple(
 )
 
 
+def record_fields_for_plan(plan: Plan) -> dict[str, Any]:
+    """Return the fields of a :class:`RunRecord` that describe the request for ``plan`` and its nodes' addresses."""
+    request = PlanRequest.from_plan(plan)
+    addresses = {target.node: target.address for target in (plan.old, plan.new) if target is not None}
+    return request.to_record_fields() | {
+        "node_address": addresses.get(request.node, ""),
+        "spare_address": addresses.get(request.spare, ""),
+    }
+
+
 def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
     """Return the plan for a request on the cluster in ``view``.
 
