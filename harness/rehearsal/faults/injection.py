@@ -524,9 +524,7 @@ class FaultInjector(ExecutorWrapper):
         node = self._lab.view().node(self._case.old_node)
         if node is None:
             return
-        self._timeline.log_event(
-            self._lab.now(), f"{node.name}: power is lost, and the Node is deleted", MarkKind.FAULT
-        )
+        self._timeline.log_event(self._lab.now(), f"{node.name}: powered off, and its Node is deleted", MarkKind.FAULT)
         self._context.forgiven |= {node.address}
         self.affected_nodes.pop(node.name, None)
         self._broken_nodes.pop(node.name, None)
