@@ -1,4 +1,4 @@
-"""Rules for where the leader of nb may be while ovn-central pods have different NODE_IPS.
+"""Rules for where the leaders of nb and sb may be while ovn-central pods have different NODE_IPS.
 
 During a membership change, some pods have a list that lacks a member. Two programs in a pod connect only to the
 addresses in that pod's list, and need the leader of nb:
@@ -7,13 +7,16 @@ addresses in that pod's list, and need the leader of nb:
   The container exits if that fails.
 - ovn-northd needs only the leader of sb to hold its lock. If it cannot find the leader of nb, it keeps the lock, and no
   instance propagates changes from nb to sb.
+
+An ovn-northd that cannot find a leader also backs off, until it tries only one address every 8 s. If that instance is
+needed later, sb receives no changes until it has reconnected. The leader of sb must therefore be in the lists too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from harness.cluster import CENTRAL, ClusterView, Database, Pod, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.cluster.addresses import host_of, split_list
 
 
@@ -116,6 +119,41 @@ def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | 
         if health.live_hosts(view, Database.NB).difference(stopping).intersection(*lists):
             return leader
     return None
+
+
+def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | None:
+    """Return the address of the database's leader if an ovn-northd would back off because of it, or else None.
+
+    The leader must be in the Deployment's NODE_IPS, so that it has left the old node before a new pod starts. The
+    leader of sb must also be in the list of every running pod, unless its own pod lists every live member. In that
+    case, its own ovn-northd can always take the lock, and a transfer would only interrupt it.
+
+    Return None if no live member is in all of these lists, or while a server is joining or leaving.
+    """
+    if (pair := view.leader(database)) is None or _is_server_about_to_stop(view):
+        return None
+    node, status = pair
+    if status.adding or status.removing or not is_membership_settled(view, database):
+        return None
+    leader, live = host_of(status.address), health.live_hosts(view, database)
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
+    candidates = live.intersection(view.node_ips, *map(node_ips_of, pods))
+    if not candidates or leader in candidates:
+        return None
+    if leader not in view.node_ips:
+        return leader
+    lists_all_members = any(pod.node == node and live.issubset(node_ips_of(pod)) for pod in pods)
+    return leader if database is Database.SB and not lists_all_members else None
+
+
+def unlisted_leaders(view: ClusterView) -> dict[Database, str]:
+    """Return the address of each leader that has to transfer leadership, by database.
+
+    The result includes :func:`unlisted_leader`, and the leaders that would make an ovn-northd back off.
+    """
+    leaders = {database: _leader_that_causes_backoff(view, database) for database in DATABASES}
+    leaders[Database.NB] = unlisted_leader(view) or leaders[Database.NB]
+    return {database: host for database, host in leaders.items() if host is not None}
 
 
 def is_membership_settled(view: ClusterView, database: Database) -> bool:

@@ -272,7 +272,8 @@ class Runner:
             if not step.read_only:
                 self._has_acted = True
                 self._step_in_progress = step
-            reply = step.act(self._executor, view)
+            with self._executor.acting():
+                reply = step.act(self._executor, view)
             try:
                 self._await_completion(number, step)
                 return reply.text if reply is not None else ""

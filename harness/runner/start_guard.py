@@ -1,9 +1,10 @@
-"""An executor wrapper that transfers the leadership of nb if a pod needs the leader but does not list it."""
+"""An executor wrapper that transfers leadership if a pod needs a leader but does not list it."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
@@ -13,9 +14,16 @@ from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 
 T = TypeVar("T")
 
+_MAX_OPTIONAL_TRANSFERS = 4
+"""The maximum number of consecutive transfers of one database that only prevent ovn-northd from backing off.
+
+The count restarts when a step begins with a suitable leader. Older OVS releases always choose the same successor,
+so two unsuitable servers could otherwise alternate forever.
+"""
+
 
 class StartGuard(ExecutorWrapper):
-    """Keeps the leader of nb where starting pods and ovn-northd find it (see :mod:`harness.cluster.nb_leader`).
+    """Keeps both leaders where starting pods and ovn-northd find them (see :mod:`harness.cluster.nb_leader`).
 
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
@@ -30,6 +38,8 @@ class StartGuard(ExecutorWrapper):
         self._enabled = enabled
         self._latest: ClusterView | None = None
         self._kicked: set[Database] = set()
+        self._optional_transfers: Counter[Database] = Counter()
+        self._is_step_acting = False
 
     def __getattr__(self, name: str) -> Any:
         """Expose the rest of the executor, because a custom step may use attributes of its own backend."""
@@ -55,20 +65,38 @@ class StartGuard(ExecutorWrapper):
 
         return self.inner.wait(poll, timeout, reason)
 
+    @contextmanager
+    def acting(self) -> Iterator[None]:
+        """Postpone optional transfers during a step's action.
+
+        The step may have just moved the leaders off a server that it is about to stop, and OVSDB could choose that
+        server again.
+        """
+        self._is_step_acting = True
+        try:
+            yield
+        finally:
+            self._is_step_acting = False
+
     def settle(self, view: ClusterView) -> ClusterView:
-        """Transfer the leadership of nb if a pod that needs the leader lacks it in NODE_IPS. Return the new view.
+        """Before a step, move each leader that a pod needs but lacks in NODE_IPS. Return the new view.
 
         A timeout is not an error, because the guard tries again while the step waits.
         """
-        if not self._enabled or nb_leader.unlisted_leader(view) is None:
+        for database in list(self._optional_transfers):
+            if database not in nb_leader.unlisted_leaders(view):
+                del self._optional_transfers[database]
+        if not (databases := self._databases_to_transfer(view)):
             return view
 
         def is_settled() -> bool:
             now = self.view()
-            return now.leader(Database.NB) is not None and nb_leader.unlisted_leader(now) is None
+            # A leader that has not committed an entry yet may still turn out to need a transfer.
+            has_leaders = all(_has_established_leader(now, database) for database in databases)
+            return has_leaders and not self._databases_to_transfer(now)
 
         with suppress(WaitTimeout):
-            self.wait(is_settled, TRANSFER_TIMEOUT, "the leader of nb to be in NODE_IPS")
+            self.wait(is_settled, TRANSFER_TIMEOUT, "the leaders to be in NODE_IPS")
         return self.view()
 
     def _unused_view(self) -> ClusterView | None:
@@ -76,10 +104,28 @@ class StartGuard(ExecutorWrapper):
         view, self._latest = self._latest, None
         return view
 
+    def _databases_to_transfer(self, view: ClusterView) -> dict[Database, bool]:
+        """Return the databases whose leadership has to move now, each with whether the transfer is optional."""
+        if not self._enabled:
+            return {}
+        unlisted = {} if self._is_step_acting else nb_leader.unlisted_leaders(view)
+        databases = {db: True for db in unlisted if self._optional_transfers[db] < _MAX_OPTIONAL_TRANSFERS}
+        if (self._is_step_acting or Database.NB in unlisted) and nb_leader.unlisted_leader(view) is not None:
+            databases[Database.NB] = False
+        return databases
+
     def _transfer_if_unlisted(self, view: ClusterView) -> None:
-        if not self._enabled or nb_leader.unlisted_leader(view) is None:
-            return
         # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
-        if all(nb_leader.is_membership_settled(view, database) for database in self._kicked):
+        if not all(nb_leader.is_membership_settled(view, database) for database in self._kicked):
+            return
+        for database, is_optional in self._databases_to_transfer(view).items():
             self.transfers += 1
-            request_transfer(self.inner, view, Database.NB)
+            self._optional_transfers[database] += is_optional
+            request_transfer(self.inner, view, database)
+            if database in self._kicked:
+                return  # The view no longer shows whether this database's membership is settled.
+
+
+def _has_established_leader(view: ClusterView, database: Database) -> bool:
+    pair = view.leader(database)
+    return pair is not None and pair[1].own_term_committed

@@ -1,4 +1,4 @@
-"""Tests for keeping the leader of nb in the NODE_IPS of starting pods and of the active ovn-northd."""
+"""Tests for keeping the leaders in the NODE_IPS of starting pods and of the active ovn-northd."""
 
 from __future__ import annotations
 
@@ -61,14 +61,62 @@ def until_first_roll(lab: LabExecutor) -> Plan:
     return replace(plan, steps=plan.steps[: last + 1])
 
 
-@pytest.mark.parametrize(("value", "transfers"), [(CHART_V2_VERSION_COMPATIBILITY, True), ("", False)])
-def test_runner_moves_leader_missing_from_node_ips_only_with_ovn_version_compatibility(
-    value: str, transfers: bool
-) -> None:
+@pytest.mark.parametrize("value", [CHART_V2_VERSION_COMPATIBILITY, ""])
+def test_runner_moves_both_leaders_off_old_node_before_new_pod_starts(value: str) -> None:
+    leaders = []
+
+    class Watched(ExecutorWrapper):
+        def perform(self, action: ExecutorCall[Any]) -> Any:
+            if action.method_name == "resume":
+                leaders.extend(leader(lab, database) for database in Database)
+            return super().perform(action)
+
     with Lab("sim").closing(replace(SPEC, version_compatibility=value)) as lab:
-        Runner(lab, until_first_roll(lab)).run()
-        assert (leader(lab, Database.NB) != LEADER) is transfers
+        assert {leader(lab, database) for database in Database} == {LEADER}
+        Runner(Watched(lab), until_first_roll(lab)).run()
+        assert len(leaders) == 2
+        assert set(leaders) <= {SECOND, THIRD}
         assert lab.view().central_pod(SPARE).restarts == 0
+
+
+def move_leader(lab: LabExecutor, database: Database, node: str) -> None:
+    """Transfer the leadership of ``database`` until ``node`` has it."""
+
+    def has_moved() -> bool:
+        if (current := leader(lab, database)) != node:
+            lab.move_leadership(database, current)
+        return current == node
+
+    lab.wait(has_moved, 120, f"{node} to lead {database}")
+    lab.sleep(1)
+
+
+@pytest.mark.parametrize(("verb", "must_move"), [("replace", True), ("add", False)])
+def test_sb_leader_stays_on_new_node_only_if_its_pod_lists_every_member(verb: str, must_move: bool) -> None:
+    with Lab("sim").closing(SPEC, Tape(seed=2)) as lab:
+        plan = guarded.add(lab.view(), SPARE) if verb == "add" else guarded.replace(lab.view(), LEADER, SPARE)
+        last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+        Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
+        move_leader(lab, Database.SB, SPARE)
+        assert (Database.SB in nb_leader.unlisted_leaders(lab.view())) is must_move
+        Runner(lab, replace(plan, steps=(SetMinReadySeconds(CENTRAL, 31),))).run()  # This restarts no pod.
+        assert leader(lab, Database.SB) in ((SECOND, THIRD) if must_move else (SPARE,))
+
+
+def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
+    requests = []
+
+    class IgnoresTransfers(ExecutorWrapper):
+        def move_leadership(self, database: Database, via: str) -> Reply:
+            requests.append(database)
+            return Reply(0, "") if database is Database.SB else self.inner.move_leadership(database, via)
+
+    with Lab("sim").closing(SPEC) as lab:
+        plan = until_first_roll(lab)
+        Runner(lab, replace(plan, steps=plan.steps[:-3])).run()
+        Runner(IgnoresTransfers(lab), replace(plan, steps=plan.steps[-1:])).run()
+        assert requests.count(Database.SB) == 4
+        assert lab.view().central_pod(SPARE).ready
 
 
 def test_runner_moves_nb_leader_if_node_ips_of_crashed_pod_omits_it() -> None:
