@@ -201,6 +201,7 @@ class RehearsalRun:
         self._timeline = Timeline(observer, recorder)
         self._injector = FaultInjector(lab, observer, self._timeline, case, reached)
         self._request = case.wanted
+        self._export_operator = case.export.create_operator(lab) if case.export is not None else None
         self._outcomes: list[str] = []
         self._history: History | None = None
         self._has_healed = False
@@ -242,16 +243,21 @@ class RehearsalRun:
     def _may_retry(self) -> bool:
         """Whether the operator reruns a command that did not complete.
 
-        Without a fault, a user's procedure must complete in one run, as its saved plan must. A rerun would hide that it
-        stops every time.
+        Without a fault, a user's procedure or an export must complete in one run, as a saved plan must. A rerun would
+        hide that it stops every time.
         """
         case = self._case
-        if is_python_procedure(case.wanted.procedure):
+        if is_python_procedure(case.wanted.procedure) or (case.export and is_guarded(case.wanted.procedure)):
             return bool(case.hits or case.spec.down or faulty_nodes(case.spec))
         return is_guarded(case.wanted.procedure)
 
     def _attempt(self) -> None:
         """Create the plan, run it once and record the outcome."""
+        if self._export_operator is not None:
+            session = ObservedExecutor(self._injector, self._oracle.observer)
+            attempt = self._export_operator.attempt(session, self._injector.watch, self._case.pace)
+            self._record_outcome(attempt.outcome, attempt.reason, session.acts)
+            return
         try:
             plan = self._plan()
         except BadInput as error:
@@ -296,7 +302,13 @@ class RehearsalRun:
                 # Before the second retry, end the faults. The plan may be waiting for a machine that is down.
                 self._heal()
             action = "runs the same command again"
-            if self._case.hits and is_python_procedure(self._request.procedure) and self._request.function is None:
+            if self._export_operator is not None and self._export_operator.resume_command:
+                action = f"runs {self._export_operator.resume_command}"
+            elif self._export_operator is not None:
+                self._export_operator = None
+                self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)
+                action = "finishes the change with ovnswap apply"
+            elif self._case.hits and is_python_procedure(self._request.procedure) and self._request.function is None:
                 # Only the saved steps of this Python procedure are available, not its code. They cannot adapt to a
                 # partially applied change, so resume with the built-in procedure.
                 self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)

@@ -513,7 +513,7 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
                 # These faults model the behavior of ovnswap's executor for real clusters. Runbooks and scripts do not
                 # use that executor, so the faults do not apply to them.
-                if is_guarded(self._case.wanted.procedure):
+                if is_guarded(self._case.wanted.procedure) and self._case.export is None:
                     self._active_operator_faults[operator_fault] = injected, self._lab.now()
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
