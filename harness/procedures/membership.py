@@ -34,6 +34,7 @@ from harness.procedures.diagnosis import node_lists, plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.planning._controller_restart import add_controller_restart
 from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
 from harness.procedures.planning.validation import NO_ORDER, validate_plan
@@ -106,6 +107,7 @@ def _build_validated_plan(view: ClusterView, old: Node | None, new: Node | None,
     """Build the plan, and add its notes and preflight checks."""
     reconciled = _find_inconsistent_hosts(view, old, options.looked) if options.mend else frozenset()
     plan = _add_external_notes(view, _build_change_plan(view, old, new, options, reconciled))
+    plan = add_controller_restart(view, plan)
     plan = validate_plan(view, plan, options.looked, deletes_node=options.forgotten, reconciled_hosts=reconciled)
     # Drop the NO-ORDER refusal if there are others, because they explain why no order of steps exists.
     if {check.id for check in plan.refusals} > {NO_ORDER}:

@@ -49,6 +49,7 @@ from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.membership import build_client_updates, find_restartable_pods
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.planning._controller_restart import add_controller_restart
 from harness.procedures.recover_errors import (
     explain_missing_copy,
     explain_uninspected_files,
@@ -798,7 +799,8 @@ def _plan_restart(view: ClusterView, losses: list[DatabaseLoss], copies: Iterabl
     order = "enough members still have their data, so they only need to be started"
     order += "".join(f"; {node.name} was kicked from {database} and rejoins it" for database, node in kicked)
     checks = [Check("MAJORITY", OK, summary) for summary in summaries]
-    return Plan(ProcedureName.GUARDED, PlanVerb.RECOVER, None, target, tuple(plan_steps), order, notes, tuple(checks))
+    plan = Plan(ProcedureName.GUARDED, PlanVerb.RECOVER, None, target, tuple(plan_steps), order, notes, tuple(checks))
+    return add_controller_restart(view, plan)
 
 
 def _serves_rows(view: ClusterView, database: Database, node: str) -> bool:
@@ -1175,17 +1177,10 @@ def _plan_remaining_steps(
         "both databases have a leader again, so reconcile the addresses and labels, and add the nodes that are not "
         "members yet"
     )
-    checks = tuple(tls.tls_switched.detect(view)) if nodes else ()
-    checks += lookup_checks
-    return Plan(
-        ProcedureName.GUARDED,
-        PlanVerb.RECOVER,
-        None,
-        lookup.to_target(source_node or first),
-        tuple(plan_steps),
-        order,
-        notes,
-        checks,
+    checks = (*(tls.tls_switched.detect(view) if nodes else ()), *lookup_checks)
+    target = lookup.to_target(source_node or first)
+    return add_controller_restart(
+        view, Plan(ProcedureName.GUARDED, PlanVerb.RECOVER, None, target, tuple(plan_steps), order, notes, checks)
     )
 
 

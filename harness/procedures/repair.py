@@ -30,6 +30,7 @@ from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.planning._controller_restart import add_controller_restart
 from harness.procedures.planning.validation import MENDED, check_quorum_forecast
 from harness.procedures.steps import (
     AwaitInOrder,
@@ -154,6 +155,7 @@ def repair(
     plan = Plan(
         ProcedureName.GUARDED, PlanVerb.REPAIR, None, lookup.to_target(node), steps, _explain_order(node, damage), notes
     )
+    plan = add_controller_restart(view, plan)
     checks += [check for check in _run_checks(view, node, damage, files, down) if not _is_stall(check, stalled)]
     checks += _check_node(view, node, plan)
     checks += check_readable(view, files, node, damage.needs_rejoin)
