@@ -72,7 +72,9 @@ def explain_missing_copy(
     names = _join_with_and(missing)
     problem = f"no copy of {names} found on any reachable node"
     if restore_advice := _advise_restoring_copies(view, inspect_files):
-        return BadInput(problem, todo=tag(restore_advice, Advice.NO_COPY))
+        return BadInput(f"only a saved copy of {names} is known", todo=tag(restore_advice, Advice.NO_COPY))
+    if not (candidate_nodes(view) or lookup.read_node_ips(view)):
+        return _explain_unknown_members(view, names)
     ready = [node for node in candidate_nodes(view) if node.ready]
     uninspected = [node for node in ready if not _is_known(inspect_files, node, missing)]
     if waiting := [node.name for node in uninspected if not {node.name, node.address}.intersection(lost_nodes)]:
@@ -133,6 +135,17 @@ def explain_missing_copy(
         f"no copy of {names} could be read from {_join_with_and(f'{db.file} on {node.name}' for node, db in unread)}",
         why="the files exist, but they are damaged or their servers never joined the cluster",
         todo=tag(todo, Advice.NO_COPY),
+    )
+
+
+def _explain_unknown_members(view: ClusterView, databases: str) -> BadInput:
+    """Return the error for a view that does not show which nodes were members, so that no files could be read."""
+    request = request_output(". It shows the members' addresses, and the label that their nodes need")
+    command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o yaml"
+    return BadInput(
+        f"it is unknown which nodes have the files of {databases}",
+        why="no node has the label or an ovn-central pod, and no NODE_IPS was found, so no files were read",
+        todo=tag(f"{request}: {command}", InlineCommand(request, command)),
     )
 
 
