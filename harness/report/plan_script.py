@@ -16,12 +16,26 @@ from importlib import resources
 from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
-from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, PlanPhase, RollNextPod, Step, StopCentral
+from harness.procedures.safety_rules import SAME_CLUSTER, Route, describe_unenforced_rules
+from harness.procedures.steps import (
+    CheckDirectory,
+    ForgetNode,
+    ListPods,
+    MakeRoom,
+    PauseRollout,
+    PlanPhase,
+    Remove,
+    ResumeRollout,
+    RollNextPod,
+    Step,
+    StopCentral,
+)
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report._cluster_identity import ClusterIdentity
+from harness.report._script_preconditions import add_precondition
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
@@ -59,9 +73,12 @@ _FUNCTION_FILES = (
     "labels",
     "backup",
     "deployment",
+    "file_check",
+    "restart_checks",
     "rollout",
     "kick",
     "files",
+    "repair",
     "recovery",
     "clients",
     "steps",
@@ -105,10 +122,13 @@ def render_script(
     record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     commands = step_calls(plan.steps, view)
-    helpers = required_functions((*commands, _PIN_CALL), can_split_leaders=bool(isolated_addresses(plan.steps)))
+    stop_handler = _select_stop_handler(plan)
+    used = (*commands, _PIN_CALL, stop_handler)
+    helpers = required_functions(used, can_split_leaders=bool(isolated_addresses(plan.steps)))
     # The other variables may be looked up in the cluster, so they are set after it has been verified.
     namespace, *variables = variable_assignments(plan.steps, view)
     body = [helpers, namespace, *_identity_assignments(plan, view), *record]
+    body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
     body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", "next=${1:-1}"]
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     commands = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, commands, strict=True))
@@ -118,8 +138,44 @@ def render_script(
         f"  {{ next=$steps; note done; unpin_cluster; say 'All {len(rows)} steps are done.'; }}",
     ]
     text = "\n".join(body)
-    usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "")]
+    usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "", *_unenforced_rule_lines(plan))]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
+
+
+def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:
+    """Yield the header lines that list the safety rules which the script does not enforce."""
+    if _is_verbatim(plan.steps):
+        yield "This script runs the documented commands as they are. It enforces none of"
+        yield f"the safety rules of ovnswap apply, except {SAME_CLUSTER.id}."
+        yield ""
+    elif descriptions := describe_unenforced_rules(Route.SCRIPT, plan.steps):
+        yield "Not enforced by this script:"
+        for description in descriptions:
+            yield from (line.removeprefix("# ") for line in wrap_text(description, "# - ", "#   "))
+        yield ""
+
+
+def _select_stop_handler(plan: Plan) -> str:
+    """Return the shell function that protects the cluster when the script stops early, or "" if none is needed."""
+    is_change = plan.verb in (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR)
+    return "protect_cluster" if is_change and is_guarded(plan.procedure) else ""
+
+
+def _find_paused_steps(steps: Sequence[Step]) -> Iterator[int]:
+    """Yield the numbers of the steps that start while the rollout of ovn-central must be paused."""
+    # If the first control is not a pause, the plan continues a change that has already paused the rollout.
+    controls = (step for step in steps if isinstance(step, PauseRollout | ResumeRollout))
+    is_paused = isinstance(next(controls, None), ResumeRollout)
+    for number, step in enumerate(steps, start=1):
+        if is_paused:
+            yield number
+        if isinstance(step, PauseRollout | ResumeRollout) and step.workload == CENTRAL:
+            is_paused = isinstance(step, PauseRollout)
+
+
+def _is_verbatim(steps: Sequence[Step]) -> bool:
+    """Return whether ``steps`` are the documented procedure, which the script runs without checks of its own."""
+    return bool(steps) and isinstance(steps[0], ListPods | CheckDirectory)
 
 
 def _identity_assignments(plan: Plan, view: ClusterView) -> list[str]:
@@ -163,13 +219,13 @@ def _step_lines(
 
 def step_calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
     """Return one shell command per step. ``view`` is the cluster view that the plan is based on."""
-    if steps and isinstance(steps[0], ListPods | CheckDirectory):  # Keep the documented procedure verbatim.
+    if _is_verbatim(steps):
         return tuple(
             _manual_call(step, lines, view) for step, lines in zip(steps, step_commands(steps, view), strict=True)
         )
     numbered = enumerate(zip(steps, project_views(steps, view), step_commands(steps, view), strict=True))
     return tuple(
-        step.called(projected, first=not index) or _manual_call(step, lines, view)
+        step.called(projected, first=not index) or add_precondition(step, projected, _manual_call(step, lines, view))
         for index, (step, projected, lines) in numbered
     )
 
@@ -223,12 +279,22 @@ def isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:
     return next((step.apart for step in steps if isinstance(step, RollNextPod) and step.apart), ())
 
 
+def _find_old_addresses(steps: Sequence[Step]) -> list[str]:
+    """Return the addresses that leave the cluster. Their nodes need no label, and NODE_IPS need not list them."""
+    addresses = {step.address for step in steps if isinstance(step, Remove)}
+    addresses |= {step.leaver for step in steps if isinstance(step, RollNextPod | MakeRoom)}
+    return sorted(addresses - {""})
+
+
 def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
     """Return the variable assignments that the shell functions depend on."""
     lines = [f"ns={word(view.namespace)}"]
     if addresses := isolated_addresses(steps):
         leaving, joining = ((node.name if (node := view.node_at(item)) else "") for item in addresses)
         lines[0] += f" leaving={word(leaving)} joining={word(joining)}"
+    accepts_stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in steps)
+    lines.append(f"old_ips={word(' '.join(_find_old_addresses(steps)))}")
+    lines.append(f"accept_stall={word('yes' if accepts_stall else '')} ignored_ip=''")
     if view.knows(Fact.LABEL):
         lines.append(f"label={word('='.join(view.label))}")
     else:

@@ -756,6 +756,8 @@ class MakeRoom(Scale):
     loads = True
     heading = "scale {0.workload} to {0.replicas} to unblock the rollout"
     done = "{0.workload} is scaled to {0.replicas}, all pods are Ready, and every server is a caught-up voter"
+    ends_itself = False
+    call = "make_room {0.replicas} {0.leaver}"
     phase = PlanPhase.ROLL
 
     def blocked(self, view: ClusterView) -> Problem | None:

@@ -8,7 +8,8 @@ look() (
   shift
   # shellcheck disable=SC2086 # Split the list into node names.
   labelled $nodes && until_so 9 'healthy database files' damaged "$@" &&
-    in_order "$@" && check_strategy
+    in_order "$@" && check_strategy &&
+    until_so 9 'the file check' damaged_members "$@"
 )
 
 # check_strategy: the rollout must replace exactly one pod at a time.

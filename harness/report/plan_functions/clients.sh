@@ -34,8 +34,15 @@ restart_agents() (
   if [ "$how" != OnDelete ] && [ -z "$down" ]; then
     k rollout status "daemonset/$1" || exit
   fi
+  before='' repeats=0
   while outdated=$(stale "daemonset/$1" old) || fail "$outdated"
     [ -n "$outdated" ]; do
+    count=$(echo "$outdated" | wc -l)
+    [ "$count" -ne "${before:-0}" ] || repeats=$((repeats + 1))
+    [ "$repeats" -lt 2 ] || fail "the new pods of $1 still have the old" \
+      'OVN_DB_IPS (another restart would only interrupt their nodes again) ->' \
+      'find out which tool sets OVN_DB_IPS'
+    before=$count
     echo "$outdated" | head -n "$2" | while read -r pod _; do
       k delete pod "$pod" --wait=false
     done

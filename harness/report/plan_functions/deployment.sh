@@ -53,14 +53,16 @@ resume() (
 # Kubernetes shrinks the largest ReplicaSet, and deletes unscheduled pods first.
 scale_in_blocker() (
   rows=$(pods) || query_failed "$rows"
-  echo "$rows" | awk -F'|' -v n="$1" '
+  echo "$rows" | awk -F'|' -v n="$1" -v old=" $old_ips " '
+    $7 == "" && $5 == "True" && index(old, " " $3 " ") { is_old_ready = 1 }
     $7 == "" { all++; size[$8]++; idle[$8] += $5 != "True" }
     $7 == "" { ready += $5 == "True"; unscheduled += $2 == "" }
     END {
       for (set in size) if (size[set] > most) most = size[set]
       for (set in size) if (size[set] == most && idle[set] < all - n)
         { print "scaling down would delete a Ready pod"; exit }
-      if (ready < n && unscheduled == 0) print "too few pods are Ready"
+      if (ready - is_old_ready < n && unscheduled == 0)
+        print "too few pods are Ready"
     }'
 )
 
@@ -70,12 +72,23 @@ scale_in() (
     fail 'failed to read the replica count of ovn-central'
   [ "$now" -gt "$1" ] || exit 0
   until_so 180 'a pod that is safe to delete' scale_in_blocker "$1" &&
-    k scale deployment ovn-central --replicas="$1"
+    k scale deployment ovn-central --replicas="$1" &&
+    until_so 300 'the surplus pod to be deleted' surplus_pods "$1"
+)
+
+# surplus_pods REPLICAS: print a reason to wait while there are more pods.
+surplus_pods() (
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" | awk -F'|' -v n="$1" '
+    $7 == "" { all++ }
+    END { if (all > n) print "ovn-central still has " all " pods" }'
 )
 
 no_pod() { [ -n "$(pod_on "$1")" ] || echo 'not scheduled yet'; }
 
-wait_pod() { until_so 120 "a pod on $1" no_pod "$1" && in_order; }
+wait_pod() {
+  until_so 120 "a pod on $1" no_pod "$1" && in_order "$(address_of "$1")"
+}
 
 still_ready() (
   rows=$(pods) || query_failed "$rows"
@@ -87,3 +100,14 @@ wait_not_ready() {
   until_so 180 "the pod on $1 to be NotReady" still_ready "$1" && return
   pod=$(pod_on "$1") && [ -n "$pod" ] && k delete pod "$pod"
 }
+
+# protect_cluster: prepare the cluster for a stop of the script. Pause the
+# rollout again if another client resumed it during the steps in $paused_steps.
+# Then move the leaders to members that the write clients list.
+protect_cluster() (
+  [ -n "$changes" ] && [ -n "$verified_uid" ] || exit 0
+  export KUBECONFIG="$ovnswap_kubeconfig"
+  [ "$(query_uid 2>/dev/null)" = "$verified_uid" ] || exit 0
+  case $paused_steps in *" $next "*) [ -z "$(old_pods)" ] || hold ;; esac
+  try_for 20 unreachable_leaders
+)

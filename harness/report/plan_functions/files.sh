@@ -1,4 +1,4 @@
-# Check and rename a node's database files.
+# Rename a node's database files.
 
 # quoted_directory: print the database directory as one shell word, for a
 # command that the operator pastes on a node.
@@ -10,13 +10,20 @@ quoted_directory() (
     sed "\\|[^A-Za-z0-9_./-]|{ s/'/'\\\\''/g; s/.*/'&'/; }"
 )
 
+# can_start_on NODE IP: print a pod on NODE that would re-create the files.
+can_start_on() (
+  live=$(live_nodes) || query_failed "$live"
+  case $live in *" $1 "*) ;; *) exit 0 ;; esac
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" | awk -F'|' -v node="$1" -v ip="$2" \
+    '$2 == node && index("," $8 ",", "," ip ",") { print $1 " is still there" }'
+)
+
 # clear_files NODE IP: ask the operator to rename the database files on NODE.
 clear_files() (
-  for db in nb sb; do
-    server=$(listed "$db" "$2") || fail "$server"
-    [ -z "$server" ] || fail "$2 is still a member of $db"
-  done
   quoted=$(quoted_directory) || exit
+  until_so 90 "$2 to leave both databases" still_member "$2" &&
+    until_so 90 "the pod on $1 to stop" can_start_on "$1" "$2" || exit
   person "On $1, run:  if [ \"\$(ip addr show to $2)\" ]; \
 then cd $quoted && \
 for f in ovnnb_db.db ovnnb_db.hdr ovnsb_db.db ovnsb_db.hdr; \
@@ -45,8 +52,10 @@ would_found() (
 )
 
 # set_aside nb|sb NODE IP: rename the database files through the pod on NODE. If
-# that fails, ask the operator to do it on the node.
+# that fails, ask the operator to do it on the node. A member's files are kept.
 set_aside() (
+  has_recovered "$3" "$1" && exit 0
+  until_so 90 "$3 to leave $1" listed "$1" "$3" || exit
   until_so 60 'a leadership transfer' would_found "$3" "$1" || exit
   move="for f in ovn$1_db.db ovn$1_db.hdr; \
 do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done"

@@ -4,7 +4,10 @@
 #   trouble  the first health problem, ignoring the servers at the IPs
 #   half     like trouble, but a minority of the other servers may be down
 #   voter    like trouble, but the IPs may also have stale server IDs
+#   repair   like trouble, but the IPs may also be joining or claim leadership,
+#            and any address with stale server IDs is ignored
 #   members  the address of each member
+#   states   the address of each member, followed by "live" or "down"
 #   leader   the node of the leader
 #   at       the Raft addresses that any member lists at the IPs
 read_raft() (
@@ -24,6 +27,18 @@ read_raft() (
       return reaches(peer, other) + reaches(other, peer) == 0
     }
     function bad(why) { if (trouble == "") trouble = why }
+    function is_ignored(peer) { return index(ignored, " " peer " ") }
+    function is_repaired(peer) {
+      return what ~ /^(repair|states)$/ && is_ignored(peer)
+    }
+    function note_joining(address) {
+      if (is_repaired(host(address)) == 0) pending[ip] = 1
+    }
+    function is_live(peer, id) {
+      if (member[peer] == 0 || cluster[peer] != ours) return 0
+      if (name[peer] != id || (id in rival)) return 0
+      return follows[peer] != "unknown"
+    }
     $1 == "@" {
       ip = $2; node[ip] = $3; gone[ip] = $4; fresh = 1
       member[ip] = count[ip] = 0; lists[ip] = links[ip] = ""
@@ -33,11 +48,12 @@ read_raft() (
       if (refused == "") refused = $0
     }
     fresh { name[ip] = $1; fresh = 0 }
-    /^Cluster ID:/ { cluster[ip] = $3; votes[$3]++ }
+    /^Cluster ID:/ && $3 != "not" { cluster[ip] = $3; votes[$3]++ }
     /^Status:/ { member[ip] = $0 == "Status: cluster member" }
     /^Role: leader/ { leads[ip] = 1 }
     /^Leader:/ { follows[ip] = $2 }
-    /^(Adding|Removing) server/ { pending[ip] = 1 }
+    /^Adding server/ { note_joining($6) }
+    /^Removing server/ { pending[ip] = 1 }
     /^Connections:/ { links[ip] = $0 " " }
     /^Log:/ { last[ip] = $NF - 1 }
     /^Entries not yet committed:/ { open[ip] = $NF }
@@ -46,7 +62,9 @@ read_raft() (
       count[ip]++
       lists[ip] = lists[ip] " " server
       raw[ip, count[ip]] = substr($4, 1, length($4) - 1)
-      if ($0 ~ /\((adding|removing)/) pending[ip] = 1
+      ids[ip, count[ip]] = $1
+      if ($0 ~ /\(adding/) note_joining($4)
+      if ($0 ~ /\(removing/) pending[ip] = 1
       for (i = 5; i <= NF; i++) {
         if ($i ~ /^match_index=/) match_index[ip, server] = substr($i, 13) + 0
         if ($i ~ /^next_index=/ && $5 == "(self)")
@@ -55,50 +73,64 @@ read_raft() (
     }
     END {
       for (peer in votes) if (votes[peer] > votes[ours]) ours = peer
+      for (peer in leads) leaders += cluster[peer] == ours
+      for (peer in leads) {
+        if (leaders < 2 || cluster[peer] != ours) continue
+        if (is_repaired(peer)) { rival[name[peer]] = 1; leaders-- }
+      }
       for (peer in leads)
-        if (cluster[peer] == ours) { leader = peer; leaders++ }
+        if (cluster[peer] == ours && (name[peer] in rival) == 0) leader = peer
       if (leaders == 0) bad(refused == "" ? "no leader" : refused)
       if (leaders > 1) bad("several servers claim leadership")
       if (pending[leader]) bad("a server is being added or removed")
       if (last[leader] - open[leader] < first[leader])
         bad("the leader has not committed an entry of its term")
       total = split(lists[leader], hosts, " ")
+      for (i = 1; i <= total; i++)
+        if (what == "repair" && times[hosts[i]]++)
+          ignored = ignored hosts[i] " "
       for (i = 1; i <= total; i++) {
         peer = hosts[i]
         who = "the server at " peer
-        if (seen[peer]++ &&
-            (what == "voter") * index(ignored, " " peer " ") == 0)
+        if (seen[peer]++ && (what ~ /^(voter|repair)$/) * is_ignored(peer) == 0)
           bad("two servers are configured at " peer)
-        if (index(ignored, " " peer " ")) continue
+        if (is_ignored(peer)) continue
         rest++
         if (what == "half" && member[peer] == 0) { down++; continue }
         if (member[peer] == 0) bad(who " is down or is not a member")
         if (gone[peer] != "") bad(who " is terminating")
         if (cluster[peer] != ours) bad(who " has another cluster ID")
-        if (peer != leader && follows[peer] != name[leader])
+        if (peer != leader && follows[peer] != name[leader] &&
+            (follows[peer] in rival) == 0)
           bad(who " does not follow the leader")
         if (count[peer] != total) bad(who " has an outdated member list")
         if (last[leader] - match_index[leader, peer] > 16 && peer != leader)
           bad(who " lags behind the leader")
         for (k = 1; k <= total; k++) {
-          if (index(ignored, " " hosts[k] " ")) continue
+          if (is_ignored(hosts[k])) continue
           if (disconnected(peer, hosts[k])) bad(who " cannot reach " hosts[k])
         }
       }
       if (down * 2 >= rest && down) bad("too many servers are down")
-      if (what ~ /^(trouble|half|voter)$/ && trouble != "") print trouble
+      for (peer in cluster)
+        if (cluster[peer] != "" && cluster[peer] != ours &&
+            is_ignored(peer) == 0)
+          bad("the server at " peer " has another cluster ID")
+      if (what ~ /^(trouble|half|voter|repair)$/ && trouble != "") print trouble
       if (what == "leader" && leader != "") print node[leader]
-      for (peer in count) if (index(ignored, " " peer " ") == 0)
+      for (peer in count) if (is_ignored(peer) == 0)
         entries += count[peer]
       if (what == "at" && entries == 0) {
         print refused == "" ? "error: no server reported members" : refused
         exit 1
       }
       if (what == "members") for (i = 1; i <= total; i++) print hosts[i]
+      if (what == "states" && leaders == 1) for (i = 1; i <= total; i++)
+        print hosts[i], (is_live(hosts[i], ids[leader, i]) ? "live" : "down")
       if (what == "at") for (peer in count) {
-        if (index(ignored, " " peer " ")) continue
+        if (is_ignored(peer)) continue
         for (i = 1; i <= count[peer]; i++)
-          if (index(ignored, " " host(raw[peer, i]) " ")) print raw[peer, i]
+          if (is_ignored(host(raw[peer, i]))) print raw[peer, i]
       }
     }'
 )
@@ -160,3 +192,36 @@ wait_back() {
 
 # wait_voter IP [DOWN_IP...]: wait until IP is a caught-up voter in nb and sb.
 wait_voter() { until_so 600 "$1" not_yet_voter "$@"; }
+
+# member_states nb|sb [IP...]: print each member's address, followed by "live"
+# or "down". Fail if there is no leader. See read_raft for the IPs.
+member_states() (
+  db=$1
+  shift
+  found=$(ask "$db" | read_raft states "$@")
+  [ -n "$found" ] || query_failed "$db has no leader"
+  echo "$found"
+)
+
+# no_leader nb|sb: print a reason to wait if the database has no leader.
+no_leader() (
+  found=$(member_states "$1") || query_failed "$found"
+)
+
+# still_member IP: print the databases in which IP may still be a member.
+still_member() (
+  for db in nb sb; do
+    found=$(member_states "$db") || query_failed "$found"
+    echo "$found" | awk -v ip="$1" -v db="$db" \
+      '$1 == ip { print ip " is still a member of " db }'
+  done
+)
+
+# loses_quorum IP: read the output of member_states, and succeed if stopping the
+# member at IP would lose quorum.
+loses_quorum() {
+  awk -v ip="$1" '
+    $1 == ip { is_member = 1; next }
+    { live += $2 == "live" }
+    END { exit is_member == 0 || live * 2 > NR }'
+}

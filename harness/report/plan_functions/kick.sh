@@ -17,6 +17,12 @@ kick() (
   server=$(listed "$1" "$2") || fail "$server"
   if [ -n "$server" ]; then
     until_so 90 "$1" trouble_of "$1" "$2" || exit
+    if [ "$1" = nb ]; then
+      # After this kick, no ovn-northd could reach an sb leader on the old node.
+      # Check again, because a member may have failed during the transfer.
+      list_leaders
+      until_so 90 "$1" trouble_of "$1" "$2" || exit
+    fi
     [ "$(echo "$server" | wc -l)" -eq 1 ] ||
       fail "two servers are configured at $2"
     leader=$(ask "$1" | read_raft leader)
@@ -27,5 +33,8 @@ kick() (
       cluster/kick "$db" "$server" || exit
   fi
   asked=$then
-  until_so 60 "$1" listed "$1" "$2" && until_so 60 "$1" trouble_of "$1"
+  until_so 60 "$1" listed "$1" "$2" &&
+    until_so 60 "$1" trouble_of "$1" "$2" || exit
+  # The kick may have moved the leadership of nb to a node that some pods lack.
+  [ "$1" = sb ] || try_for 6 keep_nb_listed
 )

@@ -74,3 +74,72 @@ move_leaders() {
   until_so 20 'a leadership transfer' leads "$1" ||
     say '  Continuing without the transfer, so writes may pause briefly.'
 }
+
+# keep_sb_listed: keep the leader of sb where every ovn-northd finds it. An
+# ovn-northd that does not list the leader backs off, and can stall sb for up to
+# 24 seconds when it is needed. The leader must be in the Deployment's NODE_IPS.
+# It must also be in that of every running pod, unless its own pod lists them
+# all. Otherwise, transfer leadership and print why.
+keep_sb_listed() (
+  rows=$(pods) || query_failed "$rows"
+  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
+  unlisted=$(echo "$rows" | awk -F'|' -v new="$new" '
+    function has(list, ip) { return index("," list ",", "," ip ",") }
+    $7 == "" && $5 == "True" { address[$2] = $3; list[$2] = $8 }
+    END {
+      for (node in address) {
+        is_missing = lacks_other = 0
+        for (other in address) {
+          if (has(list[other], address[node]) == 0) is_missing = 1
+          if (has(list[node], address[other]) == 0) lacks_other = 1
+        }
+        if (has(new, address[node]) == 0 || is_missing * lacks_other)
+          out = out " " node " "
+        else if (is_missing == 0) candidates++
+      }
+      if (candidates) print out
+    }')
+  [ -n "$unlisted" ] || exit 0
+  replies=$(ask sb)
+  leader=$(echo "$replies" | read_raft leader)
+  [ -n "$leader" ] || exit 0
+  case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
+  echo "sb leader $leader is not in NODE_IPS of every pod"
+  # OVSDB could choose a terminating server, or drop a membership change.
+  echo "$replies" | awk '
+    $1 == "@" { is_terminating = NF > 3 }
+    /^(Adding|Removing) server/ || (is_terminating && /^Role:/) { exit 1 }' ||
+    exit 0
+  transfer_leadership sb "$leader"
+)
+
+unlisted_leaders() {
+  keep_nb_listed
+  keep_sb_listed
+}
+
+# list_leaders: move both leaders to members that every pod lists. The number of
+# attempts is limited, because older OVS always chooses the same successor.
+list_leaders() { try_for 15 unlisted_leaders; }
+
+# unreachable_leaders: transfer each leadership that a write client cannot
+# reach, because its OVN_DB_IPS lacks the leader. Print the transfers.
+unreachable_leaders() (
+  ip='containers[*].env[?(@.name=="OVN_DB_IPS")].value}{" "}{end}'
+  lists=$(
+    k get deployment -o "jsonpath={range .items[*]}{.spec.template.spec.$ip"
+    k get pod -l app=kube-ovn-controller \
+      -o "jsonpath={range .items[*]}{.spec.$ip"
+  )
+  for db in nb sb; do
+    leader=$(ask "$db" | read_raft leader)
+    [ -n "$leader" ] || continue
+    at=$(address_of "$leader")
+    for list in $lists; do
+      case ,$list, in *",$at,"*) continue ;; esac
+      transfer_leadership "$db" "$leader"
+      echo "a client does not list the $db leader $leader"
+      break
+    done
+  done
+)

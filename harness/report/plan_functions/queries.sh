@@ -20,11 +20,19 @@ pod_on() {
   pods | awk -F'|' -v node="$1" '$2 == node && $7 == "" { print $1; exit }'
 }
 
+address_of() { pods | awk -F'|' -v node="$1" '$2 == node { print $3; exit }'; }
+
 # live_nodes: print the Ready nodes, each surrounded by spaces.
 live_nodes() (
   rows=$(kubectl get node --no-headers) && [ -n "$rows" ] ||
     query_failed 'error: failed to list the nodes'
   echo "$rows" | awk '$2 ~ /^Ready/ { printf " %s ", $1 }'
+)
+
+# still_running NODE: print a reason to wait while NODE is Ready.
+still_running() (
+  live=$(live_nodes) || query_failed "$live"
+  case $live in *" $1 "*) echo "the kubelet on $1 is still running" ;; esac
 )
 
 # central JSONPATH: print a field of the ovn-central Deployment.

@@ -1,11 +1,13 @@
 # Stop ovn-central for a recovery, and reset its clients afterwards.
 
-# running_pods: print the ovn-central pods that remain on Ready nodes.
+# running_pods [NODE]: print the ovn-central pods that remain on Ready nodes, or
+# only those on NODE.
 running_pods() (
   live=$(live_nodes) || query_failed "$live"
   rows=$(pods stopped) || query_failed "$rows"
-  echo "$rows" | awk -F'|' -v live="$live" \
-    '$2 && index(live, " " $2 " ") { print $1 " runs on " $2 }'
+  echo "$rows" | awk -F'|' -v live="$live" -v node="$1" '
+    node != "" && $2 != node { next }
+    $2 && index(live, " " $2 " ") { print $1 " runs on " $2 }'
 )
 
 # stop_central nb|sb... [-- CLUSTER...]: scale ovn-central to zero. Refuse if
@@ -17,8 +19,8 @@ stop_central() (
     [ "$db" != -- ] || break
     [ -n "$rows" ] || break
     replies=$(ask "$db")
-    unknown=$(echo "$replies" | grep -E \
-      '^(error: kubectl|Unable to connect|The connection)|Forbidden|Unauthorized')
+    errors='^(error: kubectl|Unable to connect|The connection)'
+    unknown=$(echo "$replies" | grep -E "$errors|Forbidden|Unauthorized")
     [ -z "$unknown" ] || fail "failed to check for a leader of $db: $unknown"
     # An interactive bash cannot parse a multi-line string inside "$(...)".
     program='/^Cluster ID:/ { cluster = substr($4, 2, 36) }

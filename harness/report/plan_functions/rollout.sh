@@ -57,25 +57,37 @@ advance_rollout() (
   hold && [ "$code" = 0 ] && one_at_a_time "$1"
 )
 
+# prepare_victim [NODE]: select the outdated pod to delete next, and transfer
+# its leadership. The pod on NODE is selected last.
+prepare_victim() (
+  old=$(old_pods) || fail "$old"
+  victim=$(echo "$old" | sort -t '|' -k 5,5 -k 6,6r |
+    awk -F'|' -v last="$1" '
+      $2 == last && last != "" { kept = $0; next }
+      { print; other = 1; exit }
+      END { if (other == 0) print kept }')
+  [ -n "$victim" ] || fail 'no outdated pod is left, because NODE_IPS changed'
+  k annotate pod "${victim%%|*}" --overwrite \
+    controller.kubernetes.io/pod-deletion-cost=-1000 || exit
+  victim=${victim#*|}
+  list_leaders
+  [ -z "${victim%%|*}" ] || move_leaders "${victim%%|*}"
+)
+
+# await_new_pod: wait until the pod that replaced the deleted one is Ready. The
+# deleted server may have passed its leadership to the old node.
+await_new_pod() { list_leaders && until_so 600 'the new pod' unready; }
+
 # roll_next COUNT [NODE]: replace one pod, so that COUNT outdated pods remain.
 # The pod on NODE is replaced last.
 roll_next() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    settle && in_order && old=$(old_pods) || exit
-    victim=$(echo "$old" | sort -t '|' -k 5,5 -k 6,6r |
-      awk -F'|' -v last="$2" '
-        $2 == last { kept = $0; next }
-        { print; other = 1; exit }
-        END { if (other == 0) print kept }')
-    k annotate pod "${victim%%|*}" --overwrite \
-      controller.kubernetes.io/pod-deletion-cost=-1000
-    victim=${victim#*|}
-    move_leaders "${victim%%|*}"
-    in_order && advance_rollout "$1" || exit
+    settle && in_order && prepare_victim "$2" || exit
+    await_restart next_pods "$2" && advance_rollout "$1" || exit
   fi
-  hold && until_so 600 'the new pod' unready && in_order
+  hold && await_new_pod && in_order
 )
 
 # roll_new COUNT IP: start the pod on the new node, and wait until it is a
@@ -84,11 +96,9 @@ roll_new() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    in_order || exit
-    old=$(old_pods) || fail "$old"
-    echo "$old" | grep -qv '|True|' ||
-      fail 'the rollout would restart a member before the new node joins'
-    advance_rollout "$1" || exit
+    ignored_ip=$2
+    in_order "$2" && list_leaders || exit
+    await_restart new_node_pod "$2" && advance_rollout "$1" || exit
   fi
   hold && wait_voter "$2"
 )
@@ -100,10 +110,33 @@ roll_last() (
   if [ -n "$todo" ]; then
     settle && in_order || exit
     node=$(pods | awk -F'|' -v ip="$2" '$3 == ip { print $2; exit }')
-    move_leaders "$node"
-    in_order && advance_rollout "$1" || exit
+    list_leaders
+    [ -z "$node" ] || move_leaders "$node"
+    await_restart next_pods && advance_rollout "$1" || exit
   fi
   hold && until_so 600 'the new pod' unready && in_order "$2"
+)
+
+# make_room REPLICAS [IP]: scale down to unblock a rollout that deleted the pod
+# at IP too early. Kubernetes deletes an outdated pod, and the pending pod takes
+# its node.
+make_room() (
+  replicas=$1 ignored_ip=$2
+  shift
+  now=$(central '{.spec.replicas}') && [ -n "$now" ] ||
+    fail 'failed to read the replica count of ovn-central'
+  if [ "$now" -gt "$replicas" ]; then
+    in_order "$@" && prepare_victim && await_restart next_pods &&
+      k scale deployment ovn-central --replicas="$replicas" || exit
+  fi
+  until_so 120 'the pending pod' surplus_pods "$replicas" &&
+    until_so 600 'the pending pod' pending_pods && await_new_pod &&
+    in_order "$@"
+)
+
+pending_pods() (
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" | awk -F'|' '$2 == "" && $7 == "" { print $1 " is Pending" }'
 )
 
 # keep_for_last NODE: make the rollout replace the pod on NODE last. Kubernetes
@@ -114,9 +147,7 @@ keep_for_last() (
   kept_pod=$(pod_on "$1")
   k annotate pod "$kept_pod" --overwrite \
     controller.kubernetes.io/pod-deletion-cost=1000 || exit
-  server=$(kubectl version | grep Server) ||
-    fail 'failed to read the Kubernetes version'
-  echo "$server" | grep -Eq 'v1\.(1[0-9]|2[01])\.' || exit 0
+  has_deletion_cost && exit 0
   rows=$(pods) || fail "$rows"
   since=$(echo "$rows" | awk -F'|' -v pod="$kept_pod" '$1 == pod { print $6 }')
   echo "$rows" | sort -t '|' -k 6,6 |
@@ -124,7 +155,7 @@ keep_for_last() (
     '$7 == "" && $1 != pod && $6 <= since { print $1, $2 }' |
     while read -r pod node; do
       move_leaders "$node"
-      in_order && k delete pod "$pod" && until_so 600 'the new pod' unready &&
-        in_order || exit
+      await_restart row_of "$pod" && k delete pod "$pod" &&
+        until_so 600 'the new pod' unready && in_order || exit
     done
 )

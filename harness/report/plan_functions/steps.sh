@@ -44,6 +44,7 @@ step() {
 # stopped CODE: report where the script stopped and how to resume. Exit code 3
 # means that a new plan is required.
 stopped() {
+  [ -z "$on_stop" ] || "$on_stop"
   note stopped
   case $unsafe in
     *" $next "*) say 'It is not safe to stop here. Continue soon.' ;;

@@ -53,7 +53,8 @@ def test_script_saves_and_restores_min_ready_seconds(
 
 @pytest.mark.parametrize(("strategy", "code"), [("0/1", 0), ("0%/1", 0), ("0/2", 1), ("25%/25%", 1), ("/", 1), ("", 1)])
 def test_first_step_of_script_checks_strategy(strategy: str, code: int) -> None:
-    assert run_call("labelled() { :; }; damaged() { :; }; in_order() { :; }; look --", strategy).returncode == code
+    stubs = "labelled() { :; }; damaged() { :; }; in_order() { :; }; damaged_members() { :; }"
+    assert run_call(f"{stubs}; look --", strategy).returncode == code
 
 
 @pytest.mark.parametrize("call", ["override_min_ready", "restore_min_ready"])

@@ -62,7 +62,7 @@ def test_backup_limits_memory_and_falls_back_to_clustered_file(tmp_path):
 
 def test_script_asks_operator_if_first_database_file_rename_fails(tmp_path):
     (tmp_path / "ovnnb_db.db").touch()
-    setup = "directory=/etc/ovn\nwould_found() { :; }\nperson() { exit 7; }"
+    setup = "directory=/etc/ovn\nwould_found() { :; }\nlisted() { :; }\nperson() { exit 7; }"
     assert call(tmp_path, "set_aside nb node1 10.0.0.1", f"{LIST_PODS}\n{RUN_HERE}", setup, mv="exit 1").returncode == 7
 
 

@@ -11,7 +11,8 @@ import pytest
 from harness.report.plan_script import required_functions
 
 CALLS = ("clear_files node1 192.0.2.1", "set_aside nb node1 192.0.2.1")
-STUBS = """listed() { :; }; would_found() { :; }; still_ready() { :; }; person() { printf '%s\\n' "$1"; }"""
+STUBS = """still_member() { :; }; can_start_on() { :; }; has_recovered() { false; }
+listed() { :; }; would_found() { :; }; still_ready() { :; }; person() { printf '%s\\n' "$1"; }"""
 
 
 def run_script(call: str, directory: str, cwd: Path) -> subprocess.CompletedProcess[str]:

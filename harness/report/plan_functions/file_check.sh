@@ -1,0 +1,64 @@
+# Check that a running server could start again from its database file.
+
+# damaged_file POD nb|sb: fail if ovsdb-tool rejects the file. Kube-OVN would
+# replace it with an empty one at the next start, which can lose acknowledged
+# writes. A record that is being written appears truncated, so the file must be
+# rejected three times. The memory limit protects the servers from the OOM
+# killer. If the tool cannot finish, print a warning, as ovnswap apply does.
+damaged_file() (
+  check='
+    free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
+    free=${free% kB};
+    g=/sys/fs/cgroup; m=$g/memory/memory;
+    max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null);
+    case $max in "" | max) ;; *)
+      used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null);
+      cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file);
+      cache=${cache#* }; own=$(((max - used + cache) / 1024));
+      [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
+    esac;
+    if [ -n "$free" ]; then
+      ulimit -c 0; ulimit -v "$((free > 4 ? free * 3 / 4 : 1))";
+    fi 2>/dev/null;
+    ovsdb-tool check-cluster "$1" 2>&1 >/dev/null; echo "result: $?"
+  '
+  damage=': record [0-9]+ |syntax error|End of file|parse error|file format'
+  damage="$damage|identify file type|error reading record|Parsing raft"
+  damage="$damage|entries only up to|No such file|Input/output error"
+  for _ in 1 2 3; do
+    output=$(k exec "$1" -c ovn-central -- \
+      sh -c "$check" sh "/etc/ovn/ovn$2_db.db" 2>&1)
+    output=$(printf '%s' "$output" | tr '\n' ' ')
+    error=$(printf '%s\n' "${output% result: *}" | cut -c -300)
+    case $output in
+      *'result: 0' | *'all logs are empty result: 1') exit 0 ;;
+      *'result: 1') echo "$error" | grep -Eq "$damage" && continue ;;
+      *'result: '[0-9]*) ;;
+      *) query_failed "failed to check the $2 file in pod $1: $error" ;;
+    esac
+    say "  warning: the $2 file in pod $1 is not verified: $error"
+    exit 0
+  done
+  schema=OVN_Northbound
+  [ "$2" = nb ] || schema=OVN_Southbound
+  fix="kubectl exec -n $ns $1 -c ovn-central -- ovn-appctl"
+  fix="$fix -t /var/run/ovn/ovn$2_db.ctl ovsdb-server/compact $schema"
+  give_up "the $2 file in pod $1 is damaged ($error) -> do not restart the" \
+    "pod, and make the server rewrite its file: $(restrict_to_cluster "$fix")"
+)
+
+# damaged_files POD...: check both files of each pod.
+damaged_files() (
+  for pod in "$@"; do
+    damaged_file "$pod" nb && damaged_file "$pod" sb || exit
+  done
+)
+
+# damaged_members [IP...]: check the files of all Ready pods that are not at the
+# IPs.
+damaged_members() (
+  rows=$(pods) || query_failed "$rows"
+  # shellcheck disable=SC2046 # Split the output into pod names.
+  damaged_files $(echo "$rows" | awk -F'|' -v ignored=" $* " \
+    '$5 == "True" && $7 == "" && index(ignored, " " $3 " ") == 0 { print $1 }')
+)
