@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
 from importlib import resources
 from pathlib import Path
 
 import pytest
 
+from harness.cluster import Database, raft_status
+from harness.cluster.addresses import host_of
 from harness.procedures.steps import RestartOutdated
 from harness.report.plan_script import required_functions
 from tests.support.messages import mentions
@@ -195,6 +198,32 @@ def test_script_scales_down_only_if_deleted_pod_is_certain(second: str, third: s
     text = f"{required_functions(['scale_in 2'])}\npods() {{ printf '%s\\n' {rows}; }}\nscale_in_blocker 2"
     done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60)
     assert bool(done.stdout) is waits
+
+
+def test_script_does_not_scale_down_while_old_pod_is_ready_and_remaining_pod_is_not() -> None:
+    rows = [pod_row(1, NEW_LIST), pod_row(2, NEW_LIST).replace("True", "False"), pod_row(3, NEW_LIST)]
+    stubs = f"old_ips=10.0.0.3\npods() {{ printf '%s\\n' {shlex.join(rows)}; }}"
+    text = f"{required_functions(['scale_in 2'])}\n{stubs}\nscale_in_blocker 2"
+    assert subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60).stdout
+
+
+def test_script_stops_restarting_ovs_pods_that_keep_old_addresses(tmp_path: Path) -> None:
+    stubs = "stale() { echo 'ovs-1 has old OVN_DB_IPS'; }"
+    kubectl = "*delete*) echo deleted >&2 ;;\n*Strategy*) echo OnDelete ;;"
+    assert run(tmp_path, f"{stubs}\nrestart_agents ovs-ovn 1", kubectl).count("deleted") == 2
+
+
+@pytest.mark.parametrize(("ignored", "is_healthy"), [("", False), ("10.0.0.4", True)])
+def test_health_check_reports_second_cluster_on_node_that_is_not_member(ignored: str, is_healthy: bool) -> None:
+    view = healthy(3).view()
+    replies = [
+        f"@ {host_of(status.address)} {node}\n{raft_status.render(status)}"
+        for node, status in view.statuses(Database.NB)
+    ]
+    replies.append("@ 10.0.0.4 node4\nffff\nCluster ID: ffff (ffff)\nStatus: cluster member\nRole: leader\n")
+    command = ["sh", "-c", f"{required_functions(['read_raft'])}\nread_raft trouble {ignored}"]
+    done = subprocess.run(command, input="\n".join(replies), capture_output=True, text=True, check=True, timeout=60)
+    assert (done.stdout == "") is is_healthy, done.stdout
 
 
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
