@@ -17,7 +17,7 @@ from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast, is_guarded
-from harness.procedures.request import PlanRequest
+from harness.procedures.request import record_fields_for_plan
 from harness.procedures.safety_rules import SAME_CLUSTER, Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CheckDirectory,
@@ -112,7 +112,7 @@ def render_script(
     safe = compute_safe_points(list(plan.steps))
     unsafe = [index for index in range(1, len(safe) + 1) if not all(safe[max(0, index - 2) : index])]
     record_fields = RunRecord(
-        "", **PlanRequest.from_plan(plan).to_record_fields(), command="sh plan.sh", digest=plan.digest, state=""
+        "", **record_fields_for_plan(plan), command="sh plan.sh", digest=plan.digest, state=""
     ).as_dict()
     record_json = json.dumps(record_fields, separators=(",", ":"))[1:-1].replace("'", "\\u0027")
     record = [
