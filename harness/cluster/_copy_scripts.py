@@ -108,6 +108,19 @@ contacting the server if the container cannot afford the copy. NEW also contains
 be much larger than the database file. ``ulimit -f`` counts blocks of 512 bytes, so half of the disk space stays free.
 """
 
+FREE_MEMORY = r"""free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
+free=${free% kB};
+g=/sys/fs/cgroup; m=$g/memory/memory;
+max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null);
+case $max in "" | max) ;; *)
+  used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null);
+  cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file);
+  cache=${cache#* }; own=$(((max - used + cache) / 1024));
+  [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
+esac;
+"""
+"""Sets ``$free`` to the KiB of memory that are left in the container or on the node, whichever is less."""
+
 # The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB of
 # ephemeral-storage (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0).
 PRINT_BACKUP = rf"""{LOAD}{DUMP}cd /etc/ovn || exit;
@@ -116,17 +129,7 @@ size=$(du -k "$file" | cut -f 1);
 if [ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$size" ]; then
   echo "no room for a copy" >&2; exit 1;
 fi;
-free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
-free=${{free% kB}};
-g=/sys/fs/cgroup; m=$g/memory/memory;
-max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null);
-case $max in "" | max) ;; *)
-  used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null);
-  cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file);
-  cache=${{cache#* }}; own=$(((max - used + cache) / 1024));
-  [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
-esac;
-chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
+{FREE_MEMORY}chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
 if dump "$1" "$2" $d/db; then cat $d/db; else
   echo "warning: saving the clustered file, which is not verified;" >&2;
   echo "to verify and convert it, run: ovnswap convert FILE NEW_FILE" >&2;

@@ -81,7 +81,7 @@ OTHERS_HEALTHY = SafetyRule(
     apply="Waits until every server is a caught-up voter.",
     guide=_NOT_YET,
     script="Waits until every server is a caught-up voter.",
-    commands="Wait until every server follows a leader and has applied its log.",
+    commands="Wait until every server is a member and follows the leader. The operator checks the lag.",
 )
 FILES_INTACT = SafetyRule(
     "FILES-INTACT",
@@ -95,11 +95,11 @@ FILES_INTACT = SafetyRule(
 ADDRESS_LISTED = SafetyRule(
     "ADDRESS-LISTED",
     "A remaining member's pod is deleted only if NODE_IPS lists its address.",
-    _RESTARTS,
+    (steps.RollNextPod, steps.MakeRoom),
     apply="Stops if the Deployment's NODE_IPS lacks the address.",
     guide=_NOT_YET,
     script="Stops if the Deployment's NODE_IPS lacks the address.",
-    commands="Compare the Deployment's NODE_IPS with the plan.",
+    commands="Check that the Deployment's NODE_IPS has the address.",
 )
 NODE_LABELED = SafetyRule(
     "NODE-LABELED",
@@ -117,7 +117,7 @@ NEW_NODE_FIRST = SafetyRule(
     apply="Waits while a member's pod would be deleted first.",
     guide=_NOT_YET,
     script="Stops if a member's pod would be deleted first.",
-    commands="Check that the new node's pod is the only one that is not Ready.",
+    commands="Wait until every member's pod is Ready.",
 )
 OLD_POD_LAST = SafetyRule(
     "OLD-POD-LAST",
@@ -144,7 +144,7 @@ LEADER_MOVED = SafetyRule(
     apply="Repeats the transfer for up to 20 seconds.",
     guide=_SAME_TRANSFERS,
     script="Repeats the transfer for up to 20 seconds.",
-    commands="Repeat the transfer up to ten times.",
+    commands="Request the transfer before each restart.",
 )
 LEADERS_LISTED = SafetyRule(
     "LEADERS-LISTED",
@@ -153,7 +153,7 @@ LEADERS_LISTED = SafetyRule(
     apply="Transfers leadership before each step and at each poll.",
     guide=_SAME_TRANSFERS,
     script="Transfers leadership at each health check.",
-    commands="Transfer leadership before and after each restart and kick.",
+    commands="Transfer leadership before the kicks, and before and after each restart.",
 )
 KICK_QUORUM = SafetyRule(
     "KICK-QUORUM",
@@ -189,7 +189,7 @@ RESUME_UPDATED = SafetyRule(
     apply="Stops if a scheduled pod uses an old template.",
     guide=_NOT_YET,
     script="Stops if a pod has another NODE_IPS than the Deployment.",
-    commands="Check that every pod has the Deployment's NODE_IPS.",
+    commands="Wait until every pod has the Deployment's NODE_IPS.",
 )
 MEMBER_FILES_KEPT = SafetyRule(
     "MEMBER-FILES-KEPT",
@@ -201,7 +201,7 @@ MEMBER_FILES_KEPT = SafetyRule(
     commands="Check that no member lists the node.",
 )
 _CANNOT_READ_NODE = NotEnforced(
-    "An export cannot read files on a node. It only renames them, so keep the *.aside-TIME files."
+    "An export cannot read files on a node. It only renames them, so keep the renamed files."
 )
 LAST_COPY_KEPT = SafetyRule(
     "LAST-COPY-KEPT",

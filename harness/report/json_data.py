@@ -10,9 +10,9 @@ from typing import Any
 
 from harness.cluster import ClusterView, DatabaseCopy
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
-from harness.report.plan_commands import rollback_commands, step_command_lines
+from harness.report.plan_commands import find_step_location, rollback_commands, step_command_lines
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
-from harness.report.wording import compute_safe_points, execution_node
+from harness.report.wording import compute_safe_points
 
 
 def dump(data: Mapping[str, Any]) -> str:
@@ -59,7 +59,7 @@ def plan_data(
             "number": number,
             "title": row.step.title,
             "commands": list(commands[number - 1]),
-            "typedOn": execution_node(row.step, next(iter(commands[number - 1]), "")) or None,
+            "typedOn": find_step_location(row.step, commands[number - 1]) or None,
             "doneWhen": row.step.done_when(view),
             "deadlineSeconds": row.step.deadline,
             "undo": undo[number - 1],

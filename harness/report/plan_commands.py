@@ -12,13 +12,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact
+from harness.procedures.safety_rules import SafetyRule
 from harness.procedures.steps import AwaitInOrder, Label, Step, Unlabel
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
+from harness.report._check_commands import format_label_selector
+from harness.report._guarded_commands import add_checks
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
-from harness.util.tagged_text import has_tag, keep_tags
+from harness.util.tagged_text import find_tag, has_tag, keep_tags
 
 _POD_DELETION = re.compile(r"kubectl delete pod -n \S+ [^-\s<]\S*")
 NODE_LABEL_TEMPLATE = (
@@ -45,12 +48,16 @@ class CommandLine:
         manual_reason: Why a script cannot run the command, or "" if it can. The command may have to run on another
             node, apply only under a condition, or contain a placeholder.
         is_instruction: Whether ``until`` is an instruction instead of a condition.
+        rule: The ID of the safety rule that the command enforces, or "" if it is one of the step's own commands.
+        purpose: The rule's ID and what the command does for it, or "" if ``rule`` is empty.
     """
 
     command: str
     until: str = ""
     manual_reason: str = ""
     is_instruction: bool = False
+    rule: str = ""
+    purpose: str = ""
 
 
 def step_commands(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[CommandLine, ...], ...]:
@@ -90,8 +97,14 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
                 if knows_label
                 else (_list_labeled_nodes_command(projected, [node.name for node in projected.labelled()]),)
             )
-        lines_by_step.append(tuple(_insert_lookups(lines, view)))
+        lines_by_step.append(tuple(_insert_lookups(add_checks(step, projected, lines), view)))
     return tuple(lines_by_step)
+
+
+def find_step_location(step: Step, lines: Iterable[str]) -> str:
+    """Return the node on which the step's first own command in ``lines`` runs, or "" if it runs with kubectl."""
+    own = (line for line in lines if find_tag(line, SafetyRule) is None)
+    return execution_node(step, next(own, ""))
 
 
 def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
@@ -118,6 +131,8 @@ def _is_documented_procedure(steps: Sequence[Step]) -> bool:
 
 def _parse_command_line(step: Step, line: str) -> CommandLine:
     command, comment = split_comment(line)
+    if (rule := find_tag(line, SafetyRule)) is not None:
+        return CommandLine(command, rule=rule.id, purpose=comment)
     where = f"on {clean(node)}" if (node := execution_node(step, command)) else ""
     # A comment that names the exact place to run the command replaces the generic "on NODE".
     where = comment if where and has_tag(line, CommentKind.LOCATION) else where
@@ -153,7 +168,7 @@ def _insert_lookups(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
 
 
 def _list_labeled_nodes_command(view: ClusterView, names: Sequence[str]) -> str:
-    selector = word("=".join(view.label)) if view.knows(Fact.LABEL) else '"$(echo $label | tr " " ,)"'
+    selector = format_label_selector(view)
     return (
         f"kubectl get node -l {selector} -o wide  # {CONDITION_PREFIX}the "
         f"list contains exactly {clean(', '.join(names))}"

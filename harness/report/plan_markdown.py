@@ -9,6 +9,7 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
+from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CONTROLLER,
     Backup,
@@ -54,6 +55,7 @@ def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
                 )
             ]
         out += [""]
+    out += _safety_section(plan)
     identity = ClusterIdentity.from_plan(plan, view)
     out += ["### Verify the cluster", "", "\n\n".join(identity.describe_check()), ""]
     out += ["```bash", *identity.format_check(), "```", ""]
@@ -63,6 +65,18 @@ def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
     return "\n".join(
         [*out, *(line for number, part in enumerate(steps, start=1) for line in _step_section(number, *part, view))]
     )
+
+
+def _safety_section(plan: Plan) -> list[str]:
+    """Return the section that explains the checks among the commands, and lists the rules that they do not enforce."""
+    usage = (
+        "Run one code block at a time. Stop if a command prints `STOP:`, or if a wait exceeds the step's time limit."
+    )
+    out = ["### Safety rules", "", usage, ""]
+    if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
+        out += ["This runbook does not enforce the following rules, but `ovnswap apply` does:", ""]
+        out += [*(f"- {escape_prose(line)}" for line in unenforced), ""]
+    return out
 
 
 def escape_prose(text: str) -> str:
@@ -84,17 +98,14 @@ def _step_section(
     out = [f"## {number}. {escape_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
     in_code_block = False
     for line in lines:
-        if line.manual_reason or not in_code_block:
+        introduction = line.manual_reason or line.purpose
+        if introduction or not in_code_block:
             out += ["```"] if in_code_block else []
-            out += (
-                [f"{escape_prose(line.manual_reason[0].upper() + line.manual_reason[1:])}:"]
-                if line.manual_reason
-                else []
-            )
+            out += [f"{escape_prose(introduction[0].upper() + introduction[1:])}:"] if introduction else []
             out.append("```bash")
         out.append(line.command)
         # End the code block wherever the reader must check or act.
-        in_code_block = not (line.until or line.manual_reason)
+        in_code_block = not (line.until or introduction)
         out += [] if in_code_block else ["```"]
         hint = line.until if line.is_instruction else f"wait until {line.until}"
         out += [f"{escape_prose(hint[0].upper() + hint[1:])}."] if line.until else []

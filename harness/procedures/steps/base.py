@@ -109,7 +109,7 @@ class Step:
     only_if: ClassVar[str] = ""
     """The condition under which the operator runs the commands."""
     call: ClassVar[str] = ""
-    """The function in ``report/plan_functions.sh``, with arguments, that implements the step in an exported script."""
+    """The function in ``report/plan_functions/``, with arguments, that implements the step in an exported script."""
     ends_itself: ClassVar[bool] = False
     """Whether the step is complete when its command exits, so that a script needs no function for it."""
     changed: ClassVar[str] = "PLAN-CHANGED"

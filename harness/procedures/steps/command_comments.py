@@ -6,6 +6,7 @@ a :class:`CommentKind`, so that exported plans can present them correctly regard
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import Enum, auto
 
 from harness.util.tagged_text import tag
@@ -23,6 +24,16 @@ class CommentKind(Enum):
     """An action for the operator to take after the command."""
     LOCATION = auto()
     """Where to run the command, in more detail than the node name."""
+
+
+@dataclass(frozen=True, slots=True)
+class PodDeletion:
+    """The tag of a command that makes Kubernetes delete an ovn-central pod, on ``node`` if that is known.
+
+    Exports insert the checks of the safety rules before this command.
+    """
+
+    node: str = ""
 
 
 def with_comment(command: str, comment: str, kind: CommentKind) -> str:

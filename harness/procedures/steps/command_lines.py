@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
 from harness.cluster._copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
+from harness.util.tagged_text import tag
 
 LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
@@ -147,7 +148,8 @@ def poll_status_until(view: ClusterView, description: str) -> str:
     )
 
 
-def _set_deletion_cost(view: ClusterView, pod: str, cost: int) -> str:
+def set_deletion_cost(view: ClusterView, pod: str, cost: int) -> str:
+    """Return a command that sets the deletion cost of ``pod``. A rollout deletes the pod with the lowest cost first."""
     where = f"-n {word(view.namespace)} {word(pod)}"
     return f"kubectl annotate pod {where} {rollout_order.DELETION_COST}={cost} --overwrite"
 
@@ -164,17 +166,19 @@ def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod])
         if not view.knows(Fact.READY_SINCE):
             pods = f"kubectl annotate pod -n {word(view.namespace)} -l app={CENTRAL}"
             commands.append(f"{pods} {rollout_order.DELETION_COST}-")
-        commands.append(_set_deletion_cost(view, kept_pod.name, rollout_order.cost_to_keep(view, kept_pod)))
+        commands.append(set_deletion_cost(view, kept_pod.name, rollout_order.cost_to_keep(view, kept_pod)))
     if rollout_order.has_deletion_cost(view):
         return tuple(commands)
     namespace = word(view.namespace)
     for pod in older:  # Restart the longest-Ready pod first, so that the order of the rest stays valid.
         delete = f"kubectl delete pod -n {namespace} {word(pod.name)}"
+        transfers = [transfer_leadership(view, pod.name, database) for database in DATABASES]
         if is_version_unknown:
-            remark = "only needed before Kubernetes 1.22"
-            commands.append(with_comment(f"if {LACKS_DELETION_COST}; then {delete}; fi", remark, CommentKind.REMARK))
+            restart = f"if {LACKS_DELETION_COST}; then {'; '.join(transfers)}; {delete}; fi"
+            delete = with_comment(restart, "only needed before Kubernetes 1.22", CommentKind.REMARK)
         else:
-            commands += [*(transfer_leadership(view, pod.name, database) for database in DATABASES), delete]
+            commands += transfers
+        commands.append(tag(delete, PodDeletion(pod.node or "")))
         commands.append(f"kubectl wait pod -n {namespace} -l app={CENTRAL} --for=condition=Ready --timeout=600s")
         commands.append(poll_status_until(view, f"the server at {pod.address} is a caught-up voter in nb and sb again"))
     if commands:
@@ -200,13 +204,13 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
     commands = []
     if not new_node and victim is not None and victim.ready:
         if (central := view.workload(CENTRAL)) is not None and rollout_order.needs_deletion_cost(view, central, victim):
-            commands.append(_set_deletion_cost(view, victim.name, rollout_order.DELETE_FIRST_COST))
+            commands.append(set_deletion_cost(view, victim.name, rollout_order.DELETE_FIRST_COST))
         commands += [transfer_leadership(view, victim.name, database) for database in DATABASES]
     transfer = _transfer_from_unlisted(view) if node is not None else ""
     commands += [transfer] if transfer else []
     resume, pause = rollout_command(view, "resume", CENTRAL), rollout_command(view, "pause", CENTRAL)
     if new_node and node is not None:
-        return (*commands, f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}")
+        return (*commands, tag(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}", PodDeletion()))
     victim_node = view.node(victim.node) if victim is not None and victim.node is not None else None
     # Wait for the new pod, unless the old pod's node is down. That pod never finishes terminating, so the other branch
     # waits for a fixed time.
@@ -216,9 +220,9 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
         listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
         # Wait for a new pod to appear, because the old pod may stay Terminating for longer than minReadySeconds.
         wait_for_new_pod = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
-        commands += [f"pods=$({listed})", f"{resume} && {wait_for_new_pod}; {pause}"]
+        commands += [f"pods=$({listed})", tag(f"{resume} && {wait_for_new_pod}; {pause}", PodDeletion())]
     else:
-        commands.append(f"{resume} && sleep 10; {pause}")
+        commands.append(tag(f"{resume} && sleep 10; {pause}", PodDeletion()))
     if node is not None:
         commands.append(_wait_until_ready(view, node, transfer))
     return tuple(commands)

@@ -294,6 +294,41 @@ class KeepPodForLast(Step):
         return Impact(forecast.worst_restart() if restarts_pods else forecast, forecast)
 
 
+def _describe_lost_label(view: ClusterView, node: str) -> Problem:
+    """Return the problem of a member without the label. It is not fatal if the platform may restore the label."""
+    key, value = view.label
+    return Problem(
+        f"member {node} no longer has the label {key}",
+        why="its pod cannot be scheduled",
+        todo=f"kubectl label node {word(node)} {word(f'{key}={value}')}, then rerun this command",
+        fatal=not is_reserved(key),
+    )
+
+
+def _check_member_label(view: ClusterView, pod: Pod) -> Problem | None:
+    """Return a problem if ``pod`` runs a remaining member, and its replacement could not be scheduled on that node."""
+    node = view.node(pod.node or "")
+    if node is None or node.address not in view.node_ips or node in view.labelled():
+        return None
+    return _describe_lost_label(view, node.name)
+
+
+def _check_member_can_return(view: ClusterView, workload: Workload, pod: Pod) -> Problem | None:
+    """Return a problem if ``pod`` runs a member, and an updated pod could not be scheduled or started in its place."""
+    listed = split_list(workload.env.get("NODE_IPS", ""))
+    if pod.address in listed:
+        return _check_member_label(view, pod)
+    if pod.address not in health.all_member_hosts(view):
+        return None
+    return Problem(
+        f"the pod at {pod.address} would be replaced next, but NODE_IPS of {CENTRAL} ({join_list(listed)}) does not "
+        "list it",
+        why=f"{gitops.describe_external_change(workload)}, and the member's new pod would never start",
+        todo="find and stop the tool that sets NODE_IPS, then rerun this command",
+        fatal=True,
+    )
+
+
 def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_hosts: tuple[str, ...] = ()) -> None:
     """Transfer leadership away from ``pod``, delete it, and wait until all servers are healthy again."""
     transfer_leadership_away(executor, pod.node, isolated_hosts)
@@ -302,7 +337,10 @@ def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_h
         if health.all_problems(view := executor.view()):
             return False
         require_intact_files(executor, view, pod)
-        return not health.all_problems(executor.view())  # Checking a large file can take a minute.
+        view = executor.view()  # Checking a large file can take a minute.
+        if problem := _check_member_label(view, pod):
+            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
+        return not health.all_problems(view)
 
     # Check again, because another member may have failed during the leadership transfer.
     executor.wait(can_restart, deadline, "all servers to be healthy again")
@@ -482,22 +520,18 @@ class RollNextPod(Step):
 
     def _check_placement(self, view: ClusterView) -> Problem | None:
         """Return a problem if a member's new pod would not be created, or could not be scheduled or started."""
-        (key, value), central, rerun = view.label, view.workload(CENTRAL), "then rerun this command"
+        key, central, rerun = view.label[0], view.workload(CENTRAL), "then rerun this command"
         pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
         taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
         for node in view.nodes:
             listed, labelled, member = node.address in view.node_ips, node in placed, node.address in members
             if node.name in taken or self.leaver == node.address or self.last == node.name:
                 continue
-            label = f"kubectl label node {word(node.name)}"
             if listed and member and not labelled and not is_reserved(key):
-                todo = f"{label} {word(f'{key}={value}')}, {rerun}"
-                return Problem(
-                    f"member {node.name} no longer has the label {key}", "its pod cannot be scheduled", todo, fatal=True
-                )
+                return _describe_lost_label(view, node.name)
             if labelled and not listed and not member and not is_reserved(key):
                 seen = f"{node.name} has the label {key}, but is not a member"
-                todo = f"{label} {word(f'{key}-')}, {rerun}"
+                todo = f"kubectl label node {word(node.name)} {word(f'{key}-')}, {rerun}"
                 return Problem(seen, "a member's pod could be scheduled there and fail to start", todo, fatal=True)
             full = central is not None and len(pods) >= central.replicas
             if listed and member and node.ready and full and all(pod.node not in (None, node.name) for pod in pods):
@@ -527,7 +561,7 @@ class RollNextPod(Step):
                 todo=f"delete one {CENTRAL} pod other than {victim.name} (kubectl delete pod -n "
                 f"{word(view.namespace)} POD), wait until its replacement is Ready, then rerun this command",
             )
-        host, listed = victim.address, split_list(workload.env.get("NODE_IPS", ""))
+        host = victim.address
         if host is None or host not in health.all_member_hosts(view):  # A restarting server still counts as a member.
             return None
         if self.newcomer not in ("", host) and not all(health.is_voter(view, db, self.newcomer) for db in DATABASES):
@@ -538,15 +572,11 @@ class RollNextPod(Step):
             )
         if not self.accept_stall and (problem := check_restart_keeps_quorum(view, host)):
             return problem
-        if host in listed or host == self.leaver:
+        if host == self.leaver:
             return None
-        return Problem(
-            f"the pod at {host} would be replaced next, but NODE_IPS of {CENTRAL} ({join_list(listed)}) does not list "
-            "it",
-            why=f"{gitops.describe_external_change(workload)}, and the member's new pod would never start",
-            todo="find and stop the tool that sets NODE_IPS, then rerun this command",
-            fatal=True,
-        )
+        if victim.node == self.last and host in view.node_ips:
+            return None  # The plan has removed the label of the old node.
+        return _check_member_can_return(view, workload, victim)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         min_ready = (
@@ -765,12 +795,16 @@ class MakeRoom(Scale):
             return Problem(f"deployment/{self.workload} not found", fatal=True)
         if problems := health.all_problems(view, ignore=(self.leaver,)):
             return Problem(problems[0], why="a pod can be restarted only while all other servers are healthy")
-        objections = (
-            check_restart_keeps_quorum(view, pod.address)
-            for pod in rollout_order.scale_in_victims(view, workload)
-            if pod.address
-        )
+        objections = (self._check_victim(view, workload, pod) for pod in rollout_order.scale_in_victims(view, workload))
         return next(filter(None, objections), None)
+
+    def _check_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
+        if not victim.address:
+            return None
+        problem = check_restart_keeps_quorum(view, victim.address)
+        if problem is not None or victim.address == self.leaver:
+            return problem
+        return _check_member_can_return(view, workload, victim)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         workload = view.workload(self.workload)
@@ -778,10 +812,17 @@ class MakeRoom(Scale):
         if node := next((pod.node for pod in victims if pod.node), None):
             transfer_leadership_away(executor, node)
             # Check again, because another member may have failed during the leadership transfer.
-            executor.wait(
-                lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, "all other servers to be healthy"
-            )
+            executor.wait(lambda: self._can_scale(executor), SETTLE_TIMEOUT, "all other servers to be healthy")
         executor.scale(self.workload, self.replicas)
+
+    def _can_scale(self, executor: Executor) -> bool:
+        """Return whether a pod can be deleted now. Raise :class:`StepFailed` if its files are damaged."""
+        if self.blocked(view := executor.view()) is not None or (workload := view.workload(self.workload)) is None:
+            return False
+        for pod in rollout_order.scale_in_victims(view, workload):
+            if pod.address in view.node_ips:
+                require_intact_files(executor, view, pod)
+        return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
     def pending(self, view: ClusterView) -> str | None:
         if not self.satisfied(view):

@@ -37,10 +37,10 @@ class ShellResult(NamedTuple):
     out: str
 
 
-def run_command(lab: Lab, text: str) -> ShellResult:
+def run_command(lab: Lab, text: str, timeout: float = LINE_TIMEOUT) -> ShellResult:
     """Run ``text`` on the operator's machine. Raise :class:`Endless` on timeout. Variables persist between calls."""
     shell = lab.shell = lab.shell or ExtendedShell(lab)
-    shell.clock.until, out = lab.now() + LINE_TIMEOUT, bytearray()
+    shell.clock.until, out = lab.now() + timeout, bytearray()
     shell.containers.unknown.clear()
     try:
         code = run_to_completion(shell.shell.run(text, Streams(out.extend, out.extend, read_nothing)))

@@ -202,7 +202,19 @@ class PlanOperator:
     def _pending(self, step: Step) -> str | None:
         return step.pending(self._lab.view())
 
+    def _run_check(self, step: Step, line: CommandLine) -> None:
+        """Run the command of a safety rule. Stop if it prints STOP, or if it exceeds the step's time limit."""
+        try:
+            result = run_command(self._lab, line.command, timeout=step.deadline)
+        except Endless:
+            raise Stopped(f"timed out: {line.purpose}") from None
+        if stop := re.search(r"^STOP: .*", result.out, re.MULTILINE):
+            raise Stopped(stop[0])
+
     def _run_line(self, step: Step, line: CommandLine) -> None:
+        if line.rule:
+            self._run_check(step, line)
+            return
         if line.manual_reason.startswith("on "):
             node = line.manual_reason.removeprefix("on ").partition(",")[0].partition(" ")[0]
             if "only if" in line.manual_reason:
