@@ -232,6 +232,7 @@ def step_calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
 
 def _manual_call(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
     """Return a call that runs or displays the step's literal commands. The operator verifies the result."""
+    lines = [line for line in lines if not line.rule]  # The script has its own functions for the safety rules.
     command = "; ".join(line.command for line in lines)
     if execution_node(step, command):
         where = lines[0].manual_reason

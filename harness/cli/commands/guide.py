@@ -18,7 +18,8 @@ from harness.cli.options.common import combine_options, files_argument, source_o
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
-from harness.cluster import ClusterView, Database, NodeFiles, nb_leader
+from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, nb_leader
+from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
@@ -29,14 +30,16 @@ from harness.operations.execution import create_run_record
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import Step
+from harness.procedures.safety_rules import SafetyRule
+from harness.procedures.steps import ClearFiles, Problem, SetAside, Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, transfer_leadership
-from harness.report.plan_commands import step_command_lines
+from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
 from harness.report.text import check_lines
-from harness.report.wording import execution_node, format_margin, short_subject
+from harness.report.wording import format_margin, short_subject
 from harness.runner import Runner
 from harness.util.quoting import clean
+from harness.util.tagged_text import find_tag
 
 ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
 
@@ -64,6 +67,7 @@ def _guide(context: click.Context, request: PlanRequest, plan: Plan | None = Non
             cluster.cluster_ref(source.options), parsed_options.settings("kube"), terminal_callbacks(parsed_options)
         ) as locked:
             executor = locked.executor
+            executor.verify_files(executor.view())  # Later views include the damage that this finds.
             _Walkthrough(request, plan, lambda: (executor.view(), executor.files), locked).run(parsed_options)
         return
     current = snapshot.take_snapshot(source)
@@ -164,8 +168,7 @@ class _Walkthrough:
         if step.satisfied(view) if step.unseen else not pending_condition(step, view, files):
             print_message(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
             return True
-        for line in step_lines(plan, number, view):
-            print_message(line)
+        has_shown_commands = _show_step(plan, number, view, files)
         question = "FILE: check a new file from ovnswap collect   s: skip   q: quit"
         if step.unseen:
             question = f"Enter: mark as done   {'r: run it for me   ' * (self.locked is not None)}q: quit"
@@ -199,8 +202,31 @@ class _Walkthrough:
             pending = "" if step.unseen else pending_condition(step, view, files)
             if not pending:
                 return True
+            if not has_shown_commands:
+                has_shown_commands = _show_step(plan, number, view, files)
+                continue
             for line in (f"not done yet: {clean(pending)}", *_nb_leader_lines(view)):
                 print_message(line)
+
+
+def _show_step(plan: Plan, number: int, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
+    """Print the instructions for step ``number``. Return whether the step may run, so that they include its commands."""
+    step = plan.steps[number - 1]
+    problem = step.blocked(view) or _check_last_copy(step, view, files)
+    for line in _format_step(plan, number, view, problem):
+        print_message(line)
+    return problem is None
+
+
+def _check_last_copy(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> Problem | None:
+    """Return a problem if ``step`` would rename a file that may have rows which the running cluster lacks."""
+    if isinstance(step, ClearFiles):
+        reason = reason_to_keep_files(view, files, step.node, DATABASES)
+    elif isinstance(step, SetAside) and not step.given_up:
+        reason = reason_to_keep_files(view, files, step.node, (step.database,))
+    else:
+        return None
+    return Problem(reason, why="they may be the last copy of the data", todo="run ovnswap status") if reason else None
 
 
 def _nb_leader_lines(view: ClusterView) -> list[str]:
@@ -228,22 +254,43 @@ def pending_condition(step: Step, view: ClusterView, files: Callable[[str], Node
 
 def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
     """Format the instructions for step ``number``. ``view`` is the cluster state just before the step."""
+    return _format_step(plan, number, view, plan.steps[number - 1].blocked(view))
+
+
+def _format_commands(step: Step, view: ClusterView, problem: Problem | None) -> list[str]:
+    """Format the step's commands, or the ``problem`` that makes them unsafe.
+
+    A step whose result cannot be seen gets both, because the guide does not check it a second time.
+    """
+    lines = []
+    if problem is not None:
+        lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
+        lines += [f"  fix:       {clean(problem.todo)}"] if problem.todo else []
+    lines += _nb_leader_lines(view)
+    if problem is not None and not step.unseen:
+        return [*lines, "  The commands are shown when you check again and the step is safe to run."]
+    (commands,) = step_command_lines((step,), view)
+    location = find_step_location(step, commands)
+    heading = ""
+    for command in commands:
+        # The checks of the safety rules use kubectl, even if the step's own commands run on a node.
+        node = "" if find_tag(command, SafetyRule) is not None else location
+        if heading != (current := f"  run on {node}:" if node else "  run:"):
+            lines.append(heading := current)
+        lines.append(f"    {clean(command)}")
+    return lines
+
+
+def _format_step(plan: Plan, number: int, view: ClusterView, problem: Problem | None) -> list[str]:
     step, remaining = plan.steps[number - 1], plan.steps[number - 1 :]
     phases = assign_phases(plan.steps)
     phase = phases[number - 1]
     impact = replace(plan, steps=remaining).forecast(view)[0]
     tolerance = ", ".join(f"{name} {format_margin(value)}" for name, value in impact.during.items())
-    commands = step_command_lines((step,), view)
-    location = execution_node(step, next(iter(commands[0]), ""))
     starts_phase = number == 1 or phases[number - 2] is not phase
     lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if starts_phase else [])]
     lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
-    problem = step.blocked(view)
-    if problem is not None:
-        lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
-    lines += _nb_leader_lines(view)
-    lines += [f"  run{f' on {location}' if location else ''}:"] if commands[0] else []
-    lines += [f"    {clean(command)}" for command in commands[0]]
+    lines += _format_commands(step, view, problem)
     lines += [
         f"  done when: {clean(step.done_when(view))}",
         f"  tolerates: {tolerance} (server failures during this step)",
