@@ -119,16 +119,32 @@ def run_via_plugin(view: ClusterView, database: Database, verb: str) -> str:
     cases, the command runs directly in the pod that the plugin would select.
 
     ``backup`` always runs in that pod, because the plugin's backup can lose rows.
+
+    This is for the documented procedure, which quotes Kube-OVN's documentation. Other steps use :func:`run_on_leader`,
+    because the Go version of the plugin has another syntax.
     """
     has_clients = not view.knows(Fact.CLIENTS) or any("OVN_DB_IPS" in workload.env for workload in view.workloads)
     if view.namespace == "kube-system" and has_clients and verb != "backup":
         return f"kubectl ko {database} {verb}"
-    leader = f"$(kubectl get pod -n {word(view.namespace)} -l {leader_label(database.value)}=true -o name)"
     if verb == "backup":
-        return copy_database_out(view, Expression(leader), database, database.file)
+        return copy_database_out(view, _select_leader_pod(view, database), database, database.file)
     subcommand, _, rest = verb.partition(" ")
     command = f"ovn-appctl -t {database.control} cluster/{subcommand} {database.schema} {rest}".rstrip()
-    return in_pod(view, Expression(leader), command)
+    return run_on_leader(view, database, command)
+
+
+def _select_leader_pod(view: ClusterView, database: Database) -> Expression:
+    return Expression(f"$(kubectl get pod -n {word(view.namespace)} -l {leader_label(database.value)}=true -o name)")
+
+
+def run_on_leader(view: ClusterView, database: Database, command: str) -> str:
+    """Return a command that runs ``command`` in the pod that is labeled as the leader of ``database``."""
+    return in_pod(view, _select_leader_pod(view, database), command)
+
+
+def query_leader_status(view: ClusterView, database: Database) -> str:
+    """Return a command that prints the leader's ``cluster/status``, without the ``kubectl ko`` plugin."""
+    return query_status(view, _select_leader_pod(view, database), database)
 
 
 def copy_database_out(view: ClusterView, pod: str, database: Database, path: str) -> str:
@@ -143,7 +159,7 @@ def copy_database_out(view: ClusterView, pod: str, database: Database, path: str
 def poll_status_until(view: ClusterView, description: str) -> str:
     """Return a command that prints the status of both databases, with the condition to wait for as a comment."""
     return (
-        f"{'; '.join(run_via_plugin(view, database, 'status') for database in DATABASES)} "
+        f"{'; '.join(query_leader_status(view, database) for database in DATABASES)} "
         f" # {CONDITION_PREFIX}{clean(description)}"
     )
 

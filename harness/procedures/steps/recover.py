@@ -376,7 +376,7 @@ class CompareBackup(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         table = "NB_Global" if self.database is Database.NB else "SB_Global"
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
-        current = f"kubectl ko {self.database.value}ctl get {table} . options:mac_prefix"
+        current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
         current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
         return f"ovsdb-tool query {word(self.file)} {word(query)}", current
 

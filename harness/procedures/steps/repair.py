@@ -312,7 +312,7 @@ class SetAside(Step):
                     f"the leader of {db} is {' or '.join(sorted(allowed or ()))}; otherwise {self.node} cannot rejoin"
                 )
                 commands += [lines.transfer_leadership(view, pod, db) for pod in pods]
-                commands.append(f"{lines.run_via_plugin(view, db, 'status')}  # {CONDITION_PREFIX}{clean(until)}")
+                commands.append(f"{lines.query_leader_status(view, db)}  # {CONDITION_PREFIX}{clean(until)}")
         if (pod := view.central_pod(self.node)) is not None and pod.phase == "Running" and pod.ready:
             return *commands, lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'")
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")

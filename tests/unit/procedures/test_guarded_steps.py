@@ -420,7 +420,7 @@ def test_keep_pod_for_last_step_restarts_older_pods_on_kubernetes_1_20() -> None
     for pod in (executor.pod_on(name).name for name in (A, B)):
         expected += [f"kubectl {verb} -n kube-system {pod}" for verb in ("exec", "exec", "delete pod")]
         expected.append("kubectl wait pod -n kube-system -l app=ovn-central --for=condition=Ready --timeout=600s")
-        expected.append("kubectl ko nb status; kubectl ko sb status")
+        expected.append("kubectl exec -n kube-system $(kubectl get pod -n kube-system -l ovn-nb-leader=true -o name)")
     assert commands == expected, "each pod transfers leadership, is deleted, and is Ready before the next one"
     run(executor, plan(step))
     assert [m[0] for m in executor.mutations].count("delete_pod") == 2
