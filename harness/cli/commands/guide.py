@@ -18,7 +18,7 @@ from harness.cli.options.common import combine_options, files_argument, source_o
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
-from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, nb_leader
+from harness.cluster import DATABASES, ClusterView, NodeFiles, nb_leader
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, utc_now
@@ -205,12 +205,12 @@ class _Walkthrough:
             if not has_shown_commands:
                 has_shown_commands = _show_step(plan, number, view, files)
                 continue
-            for line in (f"not done yet: {clean(pending)}", *_nb_leader_lines(view)):
+            for line in (f"not done yet: {clean(pending)}", *_unlisted_leader_lines(view)):
                 print_message(line)
 
 
 def _show_step(plan: Plan, number: int, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-    """Print the instructions for step ``number``. Return whether the step may run, so that they include its commands."""
+    """Print the instructions for step ``number``. Return whether the step is safe to run now."""
     step = plan.steps[number - 1]
     problem = step.blocked(view) or _check_last_copy(step, view, files)
     for line in _format_step(plan, number, view, problem):
@@ -229,16 +229,18 @@ def _check_last_copy(step: Step, view: ClusterView, files: Callable[[str], NodeF
     return Problem(reason, why="they may be the last copy of the data", todo="run ovnswap status") if reason else None
 
 
-def _nb_leader_lines(view: ClusterView) -> list[str]:
-    """Return a warning and a command to transfer the leadership of nb, if its leader is missing from a NODE_IPS.
+def _unlisted_leader_lines(view: ClusterView) -> list[str]:
+    """Return a warning and a command to transfer leadership, for each leader that is missing from a pod's NODE_IPS.
 
-    Such a pod may fail to start, or its ovn-northd may stall sb. Return an empty list if there is no such problem.
+    Such a pod may fail to start, or its ovn-northd may stall sb.
     """
-    if (host := nb_leader.unlisted_leader(view)) is None:
-        return []
-    problem = f"{clean(view.name_at(host))} is the nb leader, but a pod that needs it lacks {host} in NODE_IPS"
-    command = transfer_leadership(view, find_leader_pod_name(view, Database.NB), Database.NB)
-    return [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
+    lines = []
+    for database, host in nb_leader.unlisted_leaders(view).items():
+        node = clean(view.name_at(host))
+        problem = f"{node} is the {database} leader, but a pod that needs it lacks {host} in NODE_IPS"
+        command = transfer_leadership(view, find_leader_pod_name(view, database), database)
+        lines += [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
+    return lines
 
 
 def pending_condition(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
@@ -266,7 +268,7 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None) -> 
     if problem is not None:
         lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
         lines += [f"  fix:       {clean(problem.todo)}"] if problem.todo else []
-    lines += _nb_leader_lines(view)
+    lines += _unlisted_leader_lines(view)
     if problem is not None and not step.unseen:
         return [*lines, "  The commands are shown when you check again and the step is safe to run."]
     (commands,) = step_command_lines((step,), view)

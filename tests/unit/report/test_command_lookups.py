@@ -14,10 +14,12 @@ import pytest
 
 from harness.cluster import ClusterView, Fact
 from harness.procedures import documented, guarded
+from harness.procedures.safety_rules import RULES
 from harness.procedures.steps import ClearFiles, Label, Unlabel
 from harness.procedures.steps.command_lines import on_node
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, rollback_commands, step_command_lines
 from harness.report.plan_markdown import render_runbook
+from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
 
@@ -29,9 +31,11 @@ def view_without(*facts: Fact) -> ClusterView:
 
 
 def command_lines(view: ClusterView, kind: type) -> list[str]:
+    """Return the commands of the steps of type ``kind`` in a replacement, without the checks of the safety rules."""
     steps = guarded.replace(view, C, D).steps
-    step_lines = step_command_lines(steps, view)
-    return [line for step, lines in zip(steps, step_lines, strict=True) if isinstance(step, kind) for line in lines]
+    by_step = zip(steps, step_command_lines(steps, view), strict=True)
+    every_line = [line for step, lines in by_step if isinstance(step, kind) for line in lines]
+    return [line for line in every_line if not has_tag(line, *RULES)]
 
 
 def test_commands_look_up_unknown_node_label_and_verify_labeled_nodes() -> None:

@@ -261,7 +261,7 @@ def test_kick_is_sent_through_remaining_member() -> None:
 def test_clear_files_command_runs_only_on_target_node() -> None:
     plan, view = plan_and_view("guarded remove")
     index = next(i for i, step in enumerate(plan.steps) if isinstance(step, ClearFiles))
-    (command_line,) = step_commands(plan.steps, view)[index]
+    (command_line,) = (line for line in step_commands(plan.steps, view)[index] if not line.rule)
     renamed = set_aside("/etc/origin/ovn", *DATABASES)
     assert (command_line.command, command_line.manual_reason) == (
         restrict_to_node(plan.target.address, renamed),
