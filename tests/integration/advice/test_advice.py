@@ -10,6 +10,7 @@ import os
 import pytest
 
 from tests.support.truth.advice import run_state
+from tests.support.truth.seeds import shift_by_seed
 
 DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 12, 2_000, 100
 
@@ -21,7 +22,8 @@ def seed_ranges() -> list[range]:
 
 
 @pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range) -> None:
+def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range, pytestconfig: pytest.Config) -> None:
+    numbers = shift_by_seed(numbers, pytestconfig)
     outcomes = [run_state(number, use_pasted_input=number % 4 == 0) for number in numbers]
     harmful = [outcome.summary() for outcome in outcomes if outcome.damage or outcome.kind in ("loop", "crash")]
     assert not harmful, "\n".join(harmful)

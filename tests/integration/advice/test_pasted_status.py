@@ -1,6 +1,6 @@
 """Compare ovnswap's findings and plans for pasted output with the true state of random clusters.
 
-Every run uses the same seeds, and ``make nightly`` uses 10,000 of them. To inspect one situation, run
+``make nightly`` uses 10,000 situations, which depend on ``SEED``. To inspect one situation, run
 ``python -m tests.support.truth show NUMBER``.
 """
 
@@ -14,6 +14,7 @@ import pytest
 from harness.procedures import diagnosis
 from tests.support.truth.answers import evaluate_situation
 from tests.support.truth.console import run_command
+from tests.support.truth.seeds import shift_by_seed
 from tests.support.truth.situations import situation
 from tests.support.truth.table import Table, result, results
 
@@ -30,9 +31,9 @@ def seed_ranges() -> list[range]:
 
 
 @pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_findings_and_plans_for_pasted_output_match_true_state(numbers: range) -> None:
+def test_findings_and_plans_for_pasted_output_match_true_state(numbers: range, pytestconfig: pytest.Config) -> None:
     table = Table()
-    for summary in results(numbers, 1):
+    for summary in results(shift_by_seed(numbers, pytestconfig), 1):
         table.add(summary)
     report = "\n".join([*table.lines(), *table.mistakes])
     assert not table.count("allowed wrongly", "error"), report
