@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.cluster import CENTRAL, placement
-from harness.cluster.addresses import is_ip, split_list
+from harness.cluster.addresses import split_list
 from harness.cluster.kube_objects import container_environment, container_named
 from harness.errors import Refused
 
@@ -77,7 +77,6 @@ def _check_mode(item: Object, container: Object) -> None:
     refers = [e["name"] for e in container.get("env") or [] if "valueFrom" in e]
     template = item["spec"]["template"]["spec"]
     listed = split_list(env.get("NODE_IPS", ""))
-    named = [address for address in listed if not is_ip(address)]
     is_single = env.get("OVN_CENTRAL_MODE") == "single" or "persistentVolumeClaim" in _find_database_volume(
         template, container
     )
@@ -90,10 +89,8 @@ def _check_mode(item: Object, container: Object) -> None:
         todo = "add or remove the node label and let Kube-OVN update the membership, or disable DYNAMIC_PEERS first"
     elif "DB_CLUSTER_ADDR" in env or "DB_CLUSTER_ADDR" in refers:
         complaint = "sets DB_CLUSTER_ADDR, so Raft does not use the node addresses"
-    elif "NODE_IPS" in refers or named:
-        complaint = (
-            f"has {named[0]} in NODE_IPS, which is not an IP address" if named else "sets NODE_IPS with valueFrom"
-        )
+    elif "NODE_IPS" in refers:
+        complaint = "sets NODE_IPS with valueFrom"
     elif not listed:
         complaint = "has an empty NODE_IPS, so each server starts its own standalone database"
         todo = "set MASTER_NODES (masterNodes in chart v2) to the members' addresses in the values of Kube-OVN's chart"

@@ -28,6 +28,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands, node_lists
 from harness.procedures.diagnosis.conditions import access, stale_input
+from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
 from harness.procedures.plan import Plan
 from harness.procedures.recover_damaged import EMPTY_SB
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
@@ -85,7 +86,7 @@ def needs_remedy(check: Check) -> bool:
 
 def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
     """Return the plan that :func:`build_plan` builds for ``wanted``, with a suggested fix for each blocking check."""
-    if (unknown := access.unknown_state(view, wanted.gone)) is not None:
+    if (unknown := find_overriding_finding(view) or access.unknown_state(view, wanted.gone)) is not None:
         raise Refused(unknown.seen, why=unknown.why, todo=f"{unknown.todo}: {unknown.commands[0]}")
     plan = build_plan(wanted, view, look)
     if not plan.refusals:
@@ -222,7 +223,7 @@ class RemedyFinder:
                 else address_advice,
             )
         if not down or has_tag(remedy.todo, Advice.START_NODES_OR_ELSE):
-            return remedy
+            return self._offer_old_address(check, remedy) if check.id == "address-changed" and not down else remedy
         start = f"start {join_names(down)} again"
         if not remedy.todo or has_tag(remedy.todo, Advice.ONLY_START_NODES):
             return replace(remedy, todo=tag(start, Advice.ONLY_START_NODES))
@@ -278,6 +279,17 @@ class RemedyFinder:
         if not (old and new) or all(view.leader(database) is not None for database in DATABASES):
             return ""
         return f"restore the previous address{'es' * (len(new) > 1)} of {join_names(new)} ({', '.join(old)})"
+
+    def _offer_old_address(self, check: Check, remedy: Check) -> Check:
+        """Return ``remedy`` as the alternative to restoring the old address in the address-changed finding ``check``.
+
+        A kubelet can pick an address by mistake, such as that of ovn0. Raft must not move to such a network.
+        """
+        old, new = check.hosts
+        restore = (
+            f"if {self._view.name_at(new)} should still have {old}, restore that address (the kubelet's --node-ip)"
+        )
+        return replace(remedy, todo=_prefix_advice(f"{restore}; otherwise, ", remedy.todo) if remedy.todo else restore)
 
     def _find_allowed_plan(self, check: Check, tried: set[PlanRequest]) -> Check:
         """Return ``check`` with the first candidate plan that passes its preflight checks as the suggested fix.

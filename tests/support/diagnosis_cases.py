@@ -411,6 +411,11 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "DRIFT": lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3")),
     "unread-file": lambda: unreadable(FileState.UNREAD),
     "FILES": lambda: with_leftover_files(("ovnnb_db.hdr",)),
+    "unexplained-state": lambda: situation(
+        healthy(3).put_workload("ovn-central", unsupported=("a conflict", "a cause", "a fix", "unexplained-state"))
+    ),
+    "invalid-node-ips": lambda: situation(healthy(3).set_env("ovn-central", "NODE_IPS", f"{A},{B},{C}")),
+    "node-address-differs": lambda: situation(healthy(3).put_node(B, address="100.64.0.7")),
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
     "ovs-release": lambda: release("3.1.4"),
 }
@@ -502,6 +507,12 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "DRIFT": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
     "unread-file": (lambda: unreadable(FileState.DEFERRED), ""),
     "FILES": (lambda: with_leftover_files(("ovnnb_local_config.db",)), ""),
+    "unexplained-state": (
+        lambda: situation(healthy(3).put_workload("ovn-central", unsupported=("a mode", "a cause", "a fix"))),
+        "unsupported-mode",
+    ),
+    "invalid-node-ips": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", A)), "DRIFT"),
+    "node-address-differs": (lambda: situation(healthy(3, 1).put_node(D, address="100.64.0.7")), ""),
     "VERSION": (lambda: release(kube_ovn=""), ""),
     "ovs-release": (lambda: release("3.1"), ""),
 }

@@ -10,6 +10,7 @@ from typing import NamedTuple, TypeVar
 from harness.addons.pasted import kubectl_tables as tables
 from harness.addons.pasted import line_facts as details
 from harness.addons.pasted import node_files, outage_facts
+from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.pasted.file_checks import FileCheck, find_file_checks
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
@@ -23,6 +24,7 @@ from harness.addons.pasted.symptoms import SymptomLine, find_symptom_lines
 from harness.addons.pasted.transcript import (
     CommandSection,
     InputLocation,
+    InputProblem,
     ParsedCommand,
     Text,
     parse_command,
@@ -34,6 +36,7 @@ from harness.cluster.raft_status import classify_error
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput, Refused
 from harness.procedures.steps.command_lines import query_all_statuses
+from harness.util.tagged_text import tag
 from harness.util.terminal_text import plain
 
 T = TypeVar("T")
@@ -52,7 +55,21 @@ _OTHER_SYSTEMS = (
 )
 """Patterns that identify other OVN-based systems, which deploy and change their databases differently."""
 
-PASTE_ADVICE = "paste the output of: kubectl ko nb status; kubectl -n kube-system get pod -o wide"
+PASTE_ADVICE = "create a cluster file, and pass that file: ovnswap collect | sh >cluster.txt"
+
+
+class _OtherSystem(NamedTuple):
+    """A ``word`` in the input that belongs to the OVN-based system ``name``."""
+
+    source: InputLocation
+    word: str
+    name: str
+
+    def as_error(self) -> Refused:
+        seen = f"{self.source}: {self.word} belongs to {self.name}, but ovnswap only plans changes for Kube-OVN"
+        why = f"{self.name} deploys and manages its databases differently"
+        todo = f"follow the documentation of {self.name}; or, if this is Kube-OVN, {PASTE_ADVICE}"
+        return Refused(seen, why=why, todo=todo)
 
 
 @dataclass(slots=True)
@@ -97,6 +114,9 @@ class PastedFacts:
     symptoms: list[SymptomLine] = field(default_factory=list)
     namespaces: list[str] = field(default_factory=list)
     """The namespaces used in commands that query ovn-central."""
+    failed_requests: list[FailedRequest] = field(default_factory=list)
+    other_system: _OtherSystem | None = None
+    """The first mention of another system, if the input has no Kubernetes objects of Kube-OVN."""
 
     @property
     def size(self) -> int:
@@ -131,6 +151,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
             at = next(filter(None, map(leading_timestamp, timestamped_lines[section.line - 1 : section.line])), at)
             if command.program == "date":
                 at = parse_timestamp(section.text.strip().partition("\n")[0]) or at
+            facts.failed_requests += find_failed_requests(section, command) if is_cluster_file(first) else ()
             _read_section(facts, *_read_outage_facts(facts, replace(section, at=at), command))
         if facts.size == before and len(facts.logs) == logged:
             try:
@@ -145,8 +166,9 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
     if all(source.at is not None for source, _ in facts.node_ips):
         facts.node_ips = facts.node_ips[-1:]
     if not facts.pods and not facts.objects:
-        for text in texts:
-            _check_system(text)
+        facts.other_system = next(filter(None, map(_find_other_system, texts)), None)
+    if facts.other_system is not None and not facts.answers:
+        raise facts.other_system.as_error()
     if facts.strangers and not (facts.size or facts.logs or facts.errors):
         raise facts.strangers[0][1]
     if facts.others and not facts.has_state:
@@ -160,14 +182,13 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
     return facts
 
 
-def _check_system(text: Text) -> None:
-    """Raise :class:`Refused` if the input shows pods or containers of a system other than Kube-OVN."""
+def _find_other_system(text: Text) -> _OtherSystem | None:
+    """Return the first name of a pod or container that belongs to a system other than Kube-OVN, or None."""
     for pattern, name in _OTHER_SYSTEMS if re.search(rf"{CENTRAL}(?!/\d)", text.content) is None else ():
         if (match := pattern.search(text.content)) is not None:
             source = InputLocation(text.name, text.content.count("\n", 0, match.start()) + 1)
-            seen = f"{source}: {match[0]} belongs to {name}, but ovnswap only supports Kube-OVN"
-            why = f"{name} deploys and manages its databases differently"
-            raise Refused(seen, why=why, todo=f"follow the documentation of {name}")
+            return _OtherSystem(source, match[0], name)
+    return None
 
 
 def _sort_by_time(items: list[T], sources: Sequence[InputLocation]) -> list[T]:
@@ -294,7 +315,8 @@ def _find_server_error(text: Text) -> tuple[InputLocation, str]:
         raise BadInput(problem, why="it is a binary file", todo=todo)
     if is_cluster_file(text.content):
         todo = "fix the error that collect.sh printed, then run it again"
-        raise BadInput(problem, why="collect.sh exited before it saved any data", todo=todo)
+        why = "collect.sh exited before it saved any data"
+        raise BadInput(tag(problem, InputProblem.COLLECTION_FAILED), why=why, todo=todo)
     if (logged := next((line.strip() for line in lines[:MAX_ERROR_SEARCH_LINES] if is_ovs_log_line(line)), "")) != "":
         why = f"it is a log, which shows past events instead of the current state: {logged[:120]}"
         raise BadInput(problem, why=why, todo=PASTE_ADVICE)

@@ -12,6 +12,7 @@ from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, kube_objects, pl
 from harness.cluster import installation as deployed
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.cluster.names import CONTROLLER, MONITOR
+from harness.cluster.object_names import is_namespace
 from harness.errors import BadInput, Refused
 
 DEFAULT_NODE_LABEL = ("kube-ovn/role", "master")
@@ -88,28 +89,30 @@ def find_central_object(facts: PastedFacts, namespace: str) -> ParsedObject | No
     return matches[-1] if matches else None
 
 
+def check_overrides(namespace: str | None, addresses: Sequence[str] | None) -> None:
+    """Raise :class:`BadInput` if the user specified an invalid namespace or invalid addresses for NODE_IPS."""
+    if namespace is not None and not is_namespace(namespace):
+        todo = "pass the namespace of deployment/ovn-central, for example -n kube-system"
+        raise BadInput(f"invalid namespace {namespace!r}", todo=todo)
+    if addresses is not None and not (
+        addresses and len(set(addresses)) == len(addresses) and all(map(is_ip, addresses))
+    ):
+        raise BadInput(
+            f"invalid NODE_IPS {join_list(tuple(addresses))!r}",
+            why="expected a comma-separated list of distinct IP addresses",
+            todo="look up the current value: "
+            "kubectl -n kube-system get deployment ovn-central -o yaml | grep -A1 NODE_IPS",
+        )
+
+
 def node_ips(facts: PastedFacts, namespace: str, node_ips_override: Sequence[str] | None = None) -> tuple[str, ...]:
     """Return the addresses in NODE_IPS, or () if the input does not show them.
 
     ``node_ips_override`` takes precedence, followed by the Deployment's value, and then a pod's value. Raise
-    :class:`BadInput` if the list is invalid or two inputs disagree. Raise :class:`Refused` for a hosted control plane,
+    :class:`BadInput` if two inputs disagree. Raise :class:`Refused` for a hosted control plane,
     whose members do not use node addresses.
     """
     if node_ips_override is not None:
-        if (
-            len(set(node_ips_override)) != len(node_ips_override)
-            or not node_ips_override
-            or not all(map(is_ip, node_ips_override))
-        ):
-            todo = (
-                "look up the current value: "
-                "kubectl -n kube-system get deployment ovn-central -o yaml | grep -A1 NODE_IPS"
-            )
-            raise BadInput(
-                f"invalid NODE_IPS {join_list(tuple(node_ips_override))!r}",
-                why="expected a comma-separated list of distinct IP addresses",
-                todo=todo,
-            )
         return tuple(node_ips_override)
     item = find_central_object(facts, namespace)
     servers = [host_of(answer.status.address) for answer in facts.answers if answer.status is not None]

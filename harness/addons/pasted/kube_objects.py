@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from harness.addons.pasted.field_paths import MissingField, with_paths
 from harness.addons.pasted.kubectl_tables import NodeRow, PodRow
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster import CENTRAL, Workload, kube_objects
+from harness.cluster import CENTRAL, Versions, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.names import MONITOR
 from harness.cluster.object_names import is_label, is_object_name
@@ -292,9 +292,11 @@ def as_node(found: ParsedObject) -> NodeRow:
     item = found.item
     node = kube_objects.parse_node(item, ())
     internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
-    version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
-    release = int(version[0]), int(version[1])
-    if kube_objects.find_condition(item, "Ready") is None:
+    # A Node has neither a version nor conditions until its kubelet has registered. The oldest release is then assumed.
+    kubelet = item["status"]["nodeInfo"]["kubeletVersion"]
+    version = re.match(r"v?(\d{1,3})\.(\d{1,3})", kubelet)
+    release = (int(version[1]), int(version[2])) if version is not None else Versions().kubernetes
+    if kubelet and kube_objects.find_condition(item, "Ready") is None:
         raise MissingField("status.conditions[type=Ready]")
     for address in internal or [None]:
         _check_names(found.source, {"node": node.name or None}, address)
@@ -316,10 +318,6 @@ def as_workload(found: ParsedObject) -> Workload | None:
     container = CENTRAL if name == CENTRAL else kube_objects.container_with_variable(template, "OVN_DB_IPS")
     workload = kube_objects.parse_workload(str(item["kind"]), item, container)
     _check_names(found.source, {"workload": workload.name or None}, None)
-    for variable in ("NODE_IPS", "OVN_DB_IPS"):
-        wrong = [part for part in workload.env.get(variable, "").split(",") if part.strip() and not is_ip(part.strip())]
-        if wrong and workload.kind != "StatefulSet":
-            raise found.source.input_error(f"invalid IP address {wrong[0]!r} in {variable}", todo=_SAVE_ADVICE)
     return workload
 
 

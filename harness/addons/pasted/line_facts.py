@@ -13,7 +13,8 @@ from harness.cluster.addresses import is_ip, split_list
 
 # -- NODE_IPS --------------------------------------------------------------------------------------------------------
 
-_VALUE = r"[\"']?(?P<value>[0-9a-fA-F][0-9a-fA-F.:, ]*?)[\"']?,?\s*"
+_VALUE = r"[\"']?(?P<value>[0-9a-fA-F][0-9a-fA-F.:, ]*?|[a-z0-9][a-z0-9.-]*(?:,[a-z0-9.-]+)+)[\"']?,?\s*"
+"""A list of addresses, or a list of at least two host names. A single word is more likely to be prose."""
 _NODE_IPS = re.compile(rf"(?:.*[\s\"'-])?NODE_IPS[\"']?\s*[:=]\s*{_VALUE}")
 _NAME = re.compile(r".*\"?name\"?:\s*[\"']?NODE_IPS[\"']?,?\s*")
 _WITHOUT_VALUE = re.compile(r"\s*NODE_IPS[:=]\s*")
@@ -24,7 +25,7 @@ def node_ips(section: CommandSection, told: ParsedCommand) -> Iterator[tuple[Inp
     """Yield the Deployment's NODE_IPS from an object, ``kubectl describe``, a variable or JSONPath output.
 
     An empty value yields (). A pod's value is ignored because it may be outdated. A value in a command is ignored
-    because it may not have taken effect. Raise :class:`BadInput` unless the value lists distinct IP addresses.
+    because it may not have taken effect. Invalid entries are kept, because the diagnosis reports them.
     """
     if "NODE_IPS" not in section.text + section.command or {"pod", "pods", "po"}.intersection(told.words):
         return
@@ -38,13 +39,7 @@ def node_ips(section: CommandSection, told: ParsedCommand) -> Iterator[tuple[Inp
         if match is None and "jsonpath" in section.command:
             match = re.fullmatch(rf"\s*{_VALUE}", line)
         if match is not None and (addresses := split_list(match["value"])):
-            source = section.source(number)
-            if len(set(addresses)) != len(addresses) or not all(map(is_ip, addresses)):
-                seen = f"invalid NODE_IPS {match['value']!r}: expected a comma-separated list of distinct IP addresses"
-                raise source.input_error(
-                    seen, todo="paste the output of: kubectl -n kube-system get deployment ovn-central -o yaml"
-                )
-            yield source, addresses
+            yield section.source(number), addresses
         elif _WITHOUT_VALUE.fullmatch(line) and not any(
             re.match(r"\s*[0-9]", below) for _, below in lines[position + 1 : position + 2]
         ):

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.addons.pasted import server_reports as members
+from harness.addons.pasted._failed_requests import report_failed_queries
 from harness.addons.pasted.command_effects import NODES
 from harness.addons.pasted.facts import PastedFacts
 from harness.addons.pasted.file_checks import apply_file_checks
@@ -35,9 +36,8 @@ from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.staleness import classify_remarks
 from harness.addons.pasted.symptoms import resolve_symptoms
 from harness.addons.pasted.transcript import InputLocation
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Report, Versions
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
 from harness.cluster.addresses import host_of, join_list
-from harness.cluster.object_names import is_namespace
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
@@ -46,6 +46,8 @@ from harness.errors import BadInput
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import tag
+
+DEFAULT_NAMESPACE = "kube-system"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +86,8 @@ def merge_facts(
     inputs conflict or are insufficient for a plan. If ``partly`` is set, they only have to be sufficient for a status
     report.
     """
-    where = _namespace(found, namespace)
+    named = namespace or _find_namespace(found)
+    where = named or DEFAULT_NAMESPACE
     check_not_scaled_to_zero(found, where)
     if partly and not found.pods and all(answer.status is None for answer in found.answers):
         _raise_first_server_error(found, where)
@@ -93,7 +96,8 @@ def merge_facts(
     addresses = node_ips(found, where, given)
     hosts, ended = _hosts(listed, rows)
     all_nodes = _merge_nodes((*hosts, *ended), rows, addresses)
-    by_name = {node.address: node.name for node in all_nodes} | {node.name: node.name for node in all_nodes}
+    # A pod keeps its address if that of its node changes, so both addresses identify the node.
+    by_name = {node.address: node.name for node in (*all_nodes, *hosts)} | {node.name: node.name for node in all_nodes}
     place = NodeResolver({row.pod.name: row.pod.node or "" for row in listed}, by_name)
     second_network = find_second_network(found.answers, listed)
     # If Raft uses a second network, servers cannot be matched to pods by address, so pass no pods.
@@ -152,7 +156,10 @@ def merge_facts(
         reports=reports,
         versions=Versions(found.releases.kubernetes or release, inferred.release, found.releases.ovs),
         unknown=frozenset(fact for fact in Fact if not known.get(fact)),
-        remarks=remarks.remarks,
+        remarks=(
+            *remarks.remarks,
+            *(Remark(str(item.source), item.error) for item in found.failed_requests if not item.pod),
+        ),
         logs=tuple(PodLog(node, log.failures) for log, node in logs),
         from_input=True,
         symptoms=tuple(symptoms),
@@ -160,7 +167,10 @@ def merge_facts(
     listings = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in found.files)
     files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
     unread = _unused_input(view, found, inferred, without_address, remarks.earlier)
-    return KnownCluster(view, tuple(_describe_assumptions(view, found)), files or None, tuple(unread))
+    assumptions = list(_describe_assumptions(view, found))
+    if not named:
+        assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
+    return KnownCluster(view, tuple(assumptions), files or None, tuple(unread))
 
 
 def _without_lines(facts: PastedFacts, sources: Collection[InputLocation]) -> PastedFacts:
@@ -178,14 +188,8 @@ def _without_lines(facts: PastedFacts, sources: Collection[InputLocation]) -> Pa
 # -- namespace and pods ----------------------------------------------------------------------------------------------
 
 
-def _namespace(facts: PastedFacts, given: str | None) -> str:
-    if given is not None:
-        if not is_namespace(given):
-            raise BadInput(
-                f"invalid namespace {given!r}",
-                todo="pass the namespace of deployment/ovn-central, for example -n kube-system",
-            )
-        return given
+def _find_namespace(facts: PastedFacts) -> str:
+    """Return the namespace of ovn-central, or "" if the input does not show it."""
     rows = [row for listing in facts.pods for row in listing.rows if row.pod.app == CENTRAL]
     objects = (parsed.item["metadata"] for parsed in facts.objects if isinstance(parsed.item.get("metadata"), dict))
     named = (
@@ -196,7 +200,7 @@ def _namespace(facts: PastedFacts, given: str | None) -> str:
     if len(named) > 1:
         seen = f"ovn-central found in several namespaces: {', '.join(named)}"
         raise BadInput(seen, todo="select one with -n NAMESPACE")
-    return next(iter(named), "kube-system")
+    return next(iter(named), "")
 
 
 def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...]:
@@ -275,7 +279,7 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
             why = f"{row.pod.name} on {node} and {same.pod.name} on {same.pod.node} both have the address {address}"
         if why:
             todo = "paste a single, current pod listing"
-            raise row.source.input_error(
+            raise row.source.conflict(
                 why, why="each node runs at most one ovn-central pod, which uses the node's address", todo=todo
             )
     if listed and not (first or rows):
@@ -298,7 +302,7 @@ def _merge_nodes(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[s
 
     Nodes that appear only in the pod listing come first. The others keep the order of the node listing, as in the real
     cluster, and are dropped if they have no address. ``listed`` is NODE_IPS, which selects the address of a dual-stack
-    node. Raise :class:`BadInput` if the two listings disagree about an address.
+    node. Raise :class:`BadInput` if the address of a member belongs to two nodes.
     """
     by_name = {row.node.name: row for row in rows}
     merged = []
@@ -311,17 +315,12 @@ def _merge_nodes(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[s
                     f"{host.address} belongs to {same_address} in the node listing, "
                     f"but to {host.name} in the pod listing"
                 )
-                raise by_name[same_address].source.input_error(
+                raise by_name[same_address].source.conflict(
                     seen, why=_HOST_NETWORK_REASON, todo="list the nodes and pods again, from the same cluster"
                 )
             merged.append(host)
             continue
         own = row.addresses or (row.node.address or host.address,)
-        if host.address not in own and row.node.ready:
-            seen = f"{host.name} has {', '.join(own)} in the node listing, but {host.address} in the pod listing"
-            raise row.source.input_error(
-                seen, why=_HOST_NETWORK_REASON, todo="list the nodes and pods again, from the same cluster"
-            )
         merged.append(replace(row.node, address=host.address if host.address in own else own[0]))
     for row in by_name.values():
         address = next((candidate for candidate in row.addresses if candidate in listed), row.node.address)
@@ -334,12 +333,13 @@ def _merge_nodes(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[s
             merged.append(replace(row.node, address=address))
     position = {row.node.name: number for number, row in enumerate(rows)}
     merged.sort(key=lambda node: position.get(node.name, -1))
+    member_addresses = {*listed, *(host.address for host in hosts)}
     at: dict[str, Node] = {}
     for node in merged:
-        if (other := at.setdefault(node.address, node)) is not node:
+        if (other := at.setdefault(node.address, node)) is not node and node.address in member_addresses:
             row = next(row for row in rows if row.node.name in (node.name, other.name))
             seen = f"{other.name} and {node.name} both have the address {node.address}"
-            raise row.source.input_error(seen, todo=f"paste a single, current output of: {NODES_COMMAND}")
+            raise row.source.conflict(seen, todo=f"paste a single, current output of: {NODES_COMMAND}")
     return tuple(merged)
 
 
@@ -376,8 +376,9 @@ def _reports(
     reasons = {row.pod.name: row.pod.reason for listing in facts.pods for row in listing.rows}
     pods = (replace(row.pod, reason=reasons[row.pod.name]) for row in listed)
     reports = report_stopped_containers(members.reports(facts.answers, place), pods, facts.without_container)
+    reports = report_failed_queries(reports, (row.pod for row in listed), facts.failed_requests)
     if hosts is not None:
-        _check_both_databases(facts, reports, hosts, namespace, all(node.ready for node in nodes))
+        _check_both_databases(facts, reports, hosts, namespace)
     reports = members.with_storage(reports, facts.storage, facts.answers, place)
     # A server that was not queried is assumed to be up if its peers heard from it recently. That is wrong if its pod
     # was just deleted. So drop such servers if their nodes have no pod and there are enough unscheduled replacement
@@ -397,9 +398,7 @@ def _reports(
     return reports
 
 
-def _check_both_databases(
-    facts: PastedFacts, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool
-) -> None:
+def _check_both_databases(facts: PastedFacts, reports: Sequence[Report], hosts: int, namespace: str) -> None:
     """Raise :class:`BadInput` if the input has no status of a database, unless all of its servers returned errors.
 
     ``hosts`` is the number of servers. If fewer were queried, the missing status may only mean that the input is
@@ -410,9 +409,7 @@ def _check_both_databases(
         db for db, own in by_database.items() if len(own) < hosts and all(report.status is None for report in own)
     ]
     for database in missing:
-        # kubectl ko queries the pod with the leader label. A pod on a dead node keeps that label, so suggest querying
-        # every server unless all nodes are up.
-        commands = (f"kubectl ko {db} status" if all_up else query_all_statuses(db, namespace) for db in missing)
+        commands = (query_all_statuses(db, namespace) for db in missing)
         todo = f"add the output of: {'; '.join(commands)}"
         error = next((answer for answer in facts.answers if answer.database is database), None)
         if error is not None or facts.errors:
@@ -527,6 +524,8 @@ def _describe_assumptions(view: ClusterView, facts: PastedFacts) -> Iterator[str
     Labels, directories and versions are omitted. If they are unknown, the plan's commands look them up or work for any
     value.
     """
+    if (other := facts.other_system) is not None:
+        yield f"the servers belong to Kube-OVN, although {other.source} mentions {other.name} (plans are refused)"
     listed = join_list(view.node_ips)
     if not listed:
         pass  # There is no address list to make assumptions about, because the input describes only a joining server.

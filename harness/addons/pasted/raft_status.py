@@ -21,6 +21,7 @@ from harness.cluster.raft_status import (
     parse,
 )
 from harness.errors import BadInput
+from harness.procedures.steps.command_lines import query_all_statuses
 
 PASTE_WHOLE_STATUS = "paste the complete status, from its first line to its last"
 _NAME = re.compile(r"Name: [A-Za-z0-9_]+")
@@ -112,7 +113,7 @@ class OtherDatabase:
 
     def as_error(self) -> BadInput:
         """Return the error for input that contains this database instead of nb or sb."""
-        todo = "add the output of: kubectl ko nb status"
+        todo = f"add the output of: {query_all_statuses(Database.NB, 'kube-system')}"
         return self.source.input_error(f"{self.name} is not a database of ovn-central", todo=todo)
 
 

@@ -15,11 +15,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from harness.addons.pasted._unexplained import describe_unexplained, explain_error
 from harness.addons.pasted.collect import collection_time
-from harness.addons.pasted.facts import check_one_cluster, gather_facts
+from harness.addons.pasted.facts import PastedFacts, check_one_cluster, gather_facts
+from harness.addons.pasted.installation import check_overrides
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
-from harness.addons.pasted.transcript import Text
-from harness.errors import BadInput
+from harness.addons.pasted.transcript import InputProblem, Text
+from harness.errors import BadInput, Refused
+from harness.util.tagged_text import has_tag
 
 __all__ = ["KnownCluster", "Text", "Unread", "gather_facts", "read_cluster"]
 
@@ -35,7 +38,9 @@ def read_cluster(
     """Build a cluster view from ``texts``, which are recognized by content and may be in any order.
 
     The view's time is 0, and earlier events have negative times. Conflicting or insufficient input raises
-    :class:`harness.errors.BadInput`, with the input's name and line where applicable.
+    :class:`harness.errors.BadInput`, with the input's name and line where applicable. There are two exceptions. With
+    ``partly``, conflicting values become a finding. And files from ``ovnswap collect`` are never bad input if they can
+    be parsed: their problems become a finding with ``partly``, and raise :class:`harness.errors.Refused` without it.
 
     Args:
         namespace: Overrides the namespace in the input.
@@ -48,21 +53,50 @@ def read_cluster(
     collected_at = {text: at for text in texts if (at := collection_time(text.content)) is not None}
     last = max(collected_at, key=lambda text: collected_at[text], default=None)
     old = {text: at for text, at in collected_at.items() if last is not None and at < collected_at[last]}
-    gathered = gather_facts([text for text in texts if text not in old])
+    current = [text for text in texts if text not in old]
+    check_overrides(namespace, node_ips)
+    gathered = _gather_facts(current, partly=partly)
     older, outdated = [], []
     for text, at in old.items():
         cause = f"superseded by the newer cluster file {last and last.name}"
         outdated.append(Unread(text.name, 1, f"{at:%Y-%m-%d %H:%M:%S} UTC", cause))
         with suppress(BadInput):  # An outdated file is used only to check that it is from the same cluster.
             older.append(gather_facts([text]))
-    check_one_cluster([gathered, *older])
+    is_collected = len(current) == 1 and current[0] in collected_at
+    if older or not is_collected:
+        check_one_cluster([gathered, *older])
     if strict and gathered.strangers:
         raise gathered.strangers[0][1]
     try:
+        if is_collected:
+            check_one_cluster([gathered])
         cluster = merge_facts(gathered, namespace, node_ips, partly=partly)
-    except BadInput:
-        if gathered.strangers:
-            # The unrecognized input was probably meant to provide the missing data.
-            raise gathered.strangers[0][1] from None
-        raise
+    except BadInput as error:
+        cluster = _handle_merge_error(error, gathered, namespace, is_collected=is_collected, partly=partly)
     return replace(cluster, unread=(*outdated, *cluster.unread))
+
+
+def _gather_facts(texts: Sequence[Text], *, partly: bool) -> PastedFacts:
+    """Return the facts in ``texts``. Raise :class:`Refused` if the collection failed or plans are unsupported."""
+    try:
+        facts = gather_facts(texts)
+    except BadInput as error:
+        if has_tag(error.seen, InputProblem.COLLECTION_FAILED):
+            raise Refused(error.seen, why=error.why, todo=error.todo) from None
+        raise
+    if facts.other_system is not None and not partly:
+        raise facts.other_system.as_error()
+    return facts
+
+
+def _handle_merge_error(
+    error: BadInput, facts: PastedFacts, namespace: str | None, *, is_collected: bool, partly: bool
+) -> KnownCluster:
+    """Return a cluster that reports ``error`` as a finding, or raise the error that the user should see."""
+    if facts.strangers:  # The unrecognized input was probably meant to provide the missing data.
+        raise facts.strangers[0][1] from None
+    if partly and (is_collected or has_tag(error.seen, InputProblem.CONFLICT)):
+        return describe_unexplained(facts, namespace, error)
+    if is_collected:
+        raise Refused(error.seen, why=explain_error(facts, error), todo=error.todo) from None
+    raise error

@@ -10,6 +10,7 @@ import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from harness.addons.cmdline import kubectl_options as kubectl
 from harness.addons.cmdline.prompts import parse_command_line
@@ -17,11 +18,19 @@ from harness.addons.pasted.line_prefixes import strip_common_prefixes
 from harness.cluster import Database
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
+from harness.util.tagged_text import tag
 from harness.util.terminal_text import plain
 
 _STATUS_QUERY = re.compile(r"status OVN_(?:North|South)bound$")
 """The end of a command that queries a server's status."""
 _CLOSING = {"{": "}", "[": "]"}
+
+
+class InputProblem(Enum):
+    """A tag for the message of an input error."""
+
+    CONFLICT = auto()
+    COLLECTION_FAILED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +68,10 @@ class InputLocation:
     def input_error(self, seen: str, *, why: str = "", todo: str = "") -> BadInput:
         """Return an error for invalid content at this location."""
         return BadInput(f"{self}: {seen}", why=why, todo=todo)
+
+    def conflict(self, seen: str, *, why: str = "", todo: str = "") -> BadInput:
+        """Return an error for well-formed values that contradict each other. ``status`` reports it as a finding."""
+        return BadInput(tag(f"{self}: {seen}", InputProblem.CONFLICT), why=why, todo=todo)
 
 
 @dataclass(frozen=True, slots=True)

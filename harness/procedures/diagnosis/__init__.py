@@ -14,6 +14,7 @@ from harness.cluster import ClusterView
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.diagnosis.base import Condition, Files, Finding
 from harness.procedures.diagnosis.conditions import CATALOGUE, access
+from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
 
 
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:
@@ -23,6 +24,8 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
     :func:`harness.procedures.remedies.diagnose` adds it. ``files`` contains the inspected database directories, by
     node.
     """
+    if (overriding := find_overriding_finding(view)) is not None:
+        return (overriding,)
     if (unknown := access.unknown_state(view)) is not None:
         return (unknown,)  # The other conditions would treat the servers that were not queried as down.
     detected = [Finding(condition, check) for condition in CATALOGUE for check in condition.detect(view, files)]

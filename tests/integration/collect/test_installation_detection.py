@@ -15,7 +15,7 @@ import yaml
 
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, Refused
+from harness.errors import Refused
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.remedies import diagnose
@@ -177,11 +177,10 @@ def test_read_cluster_refuses_cluster_with_external_databases(printed: Callable[
         spec["env"] = [{"name": "OVN_NB_ADDR", "value": "tcp:192.0.2.9:6641"}]
 
     text = printed(clients_only).partition(" exec ")[0]
-    expected: tuple[type[Exception], str]
-    expected = Refused, r"kube-ovn-controller .*tcp:192\.0\.2\.9:6641"
+    expected = r"kube-ovn-controller .*tcp:192\.0\.2\.9:6641"
     if text.count("\n") < 2:  # collect.sh exited early because it did not find ovn-central.
-        expected = BadInput, r"collect\.sh"
-    with pytest.raises(expected[0], match=expected[1]):
+        expected = r"collect\.sh"
+    with pytest.raises(Refused, match=expected):
         read_cluster([Text("a", text)])
 
 

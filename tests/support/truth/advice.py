@@ -48,7 +48,9 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, St
 from tests.support.truth.faults import FAULT_INJECTORS, inject
 from tests.support.truth.outages import OUTAGES
 from tests.support.truth.plan_executor import Watch
+from tests.support.truth.wrong_values import WRONG_VALUES
 
+ALL_FAULTS = FAULT_INJECTORS | OUTAGES | WRONG_VALUES
 SETTLE_SECONDS = 180.0
 """Simulated seconds that an unhealthy cluster gets to settle before its final state is checked."""
 
@@ -171,7 +173,7 @@ def inject_fault(
     name, _, at = fault.partition(":")
     environment.lab.view()  # An operator would check the cluster before changing it.
     try:
-        description = (FAULT_INJECTORS | OUTAGES)[name](environment, names[int(at or 1) - 1], rng)
+        description = ALL_FAULTS[name](environment, names[int(at or 1) - 1], rng)
     except (OvnswapError, WaitTimeout) as error:
         outcome.events.append(f"[{environment.lab.now():.0f} s] FAULT ({name} failed: {error})")
         return
@@ -243,7 +245,7 @@ def evaluate_result(
 def main() -> int:
     formatter = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(
-        description=__doc__, epilog=f"faults: {' '.join(FAULT_INJECTORS | OUTAGES)}", formatter_class=formatter
+        description=__doc__, epilog=f"faults: {' '.join(ALL_FAULTS)}", formatter_class=formatter
     )
     parser.add_argument("--runs", type=int, default=150)
     parser.add_argument("--seed", type=int, default=1)

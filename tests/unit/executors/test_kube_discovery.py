@@ -90,7 +90,6 @@ def test_discovery_refuses_nodes_with_different_label_values() -> None:
     [
         (_env("OVN_CENTRAL_MODE", "single"), "single replica"),
         (_env("NODE_IPS", ""), "empty NODE_IPS"),
-        (_env("NODE_IPS", "ovn-central-0.ovn"), "ovn-central-0.ovn in NODE_IPS"),
         (_env("DB_CLUSTER_ADDR", "x"), "DB_CLUSTER_ADDR"),
         (lambda item: item["spec"].update(strategy={"type": "Recreate"}), "single replica"),
         (lambda item: _template(item).pop("hostNetwork"), "host network"),

@@ -6,6 +6,7 @@
 
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import (
+    _wrong_values,
     access,
     installation,
     majority,
@@ -21,6 +22,8 @@ from harness.procedures.diagnosis.conditions import plan_blockers as of_plans
 from harness.procedures.diagnosis.conditions import stale_input as between
 
 CATALOGUE: tuple[Condition, ...] = (
+    _wrong_values.detect_unexplained_state,
+    _wrong_values.detect_invalid_node_ips,
     access.detect_exec_failure,
     *(
         outside.detect_last_copy,
@@ -46,6 +49,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.detect_dropped_database, outside.detect_member_of_one_database, outside.detect_pending_addition),
     *(tls.tls_off, tls.detect_tls_rotation, tls.tls_switched, majority.detect_no_leader, of_plans.detect_stale_members),
     *(
+        _wrong_values.detect_differing_node_address,
         nodes.detect_changed_address,
         nodes.detect_deleted_node_object,
         nodes.detect_dead_drained_node,

@@ -13,6 +13,7 @@ from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.diagnosis.conditions._wrong_values import UNEXPLAINED_STATE
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.util.quoting import word
 
@@ -23,7 +24,7 @@ from harness.util.quoting import word
 def detect_unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report an ovn-central workload that is installed in a mode that no procedure supports."""
     central = view.workload(CENTRAL)
-    if central is not None and central.unsupported:
+    if central is not None and central.unsupported and UNEXPLAINED_STATE not in central.unsupported[3:]:
         seen, why, todo, *other = central.unsupported
         yield replace(Observation(seen, why, todo, evidence=(central.ref,), forbids_all=True), id="".join(other))
 

@@ -29,7 +29,7 @@ def detect_outdated_input(view: ClusterView, files: Files) -> Iterator[Check]:
     parts = [*dict.fromkeys(part for remark in changes for part in remark.outdated)]
     where = kubectl_with_namespace(view)
     commands = {
-        **{database.value: f"kubectl ko {database} status" for database in DATABASES},
+        **{database.value: query_all_statuses(database, view.namespace) for database in DATABASES},
         "the pods": f"kubectl get pod {where} -o wide",
         "the nodes": "kubectl get node -o wide",
     }

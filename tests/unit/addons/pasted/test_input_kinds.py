@@ -128,7 +128,7 @@ def test_ovn_ic_databases_are_ignored() -> None:
     known = read(POD_TABLE, NB, SB, ic)
     assert not finding_ids(known)
     assert [entry.text for entry in known.unread] == ["OVN_IC_Northbound", "OVN_IC_Southbound"]
-    with pytest.raises(BadInput, match=r"OVN_IC_Northbound.*ovn-central.*-> .*kubectl ko nb status"):
+    with pytest.raises(BadInput, match=r"OVN_IC_Northbound.*ovn-central.*-> .*cluster/status OVN_Northbound"):
         read(ic)
 
 
@@ -146,7 +146,7 @@ def test_ovn_ic_databases_are_ignored() -> None:
 )
 def test_output_of_other_ovn_product_is_refused_by_name(text: str, name: str) -> None:
     with pytest.raises(Refused, match=f"{name}, .*Kube-OVN"):
-        read(text)
+        read_cluster([Text("input", text)])
 
 
 def test_changed_node_address_is_not_assumed_to_be_in_node_ips() -> None:

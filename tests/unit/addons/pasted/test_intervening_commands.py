@@ -161,8 +161,8 @@ ALTERNATIVE_FORMATS = {
     "$ kubectl scale deploy/ovn-central --replicas=0\ndeployment.apps/ovn-central scaled\n": "scaled to 0",
     "Name:   ovn-central\nNamespace:  kube-system\nReplicas:   0 desired | 0 updated | 0 total\n": "scaled to 0",
     "ovn-central   0/0   0   0   2y\n$ kubectl ko nb status\nnb leader not exists\n": "scaled to 0",
-    f"$ microovn.ovn-appctl {STATUS_COMMAND}\n{NB}": "to MicroOVN",
-    f"$ juju ssh ovn-central/0 sudo ovn-appctl {STATUS_COMMAND}\n{NB}": "to Charmed OVN",
+    f"$ microovn.ovn-appctl {STATUS_COMMAND}\n{NB}": "nb is healthy",
+    f"$ juju ssh ovn-central/0 sudo ovn-appctl {STATUS_COMMAND}\n{NB}": "nb is healthy",
     NB
     + re.sub(r"Cluster ID: .*", "Cluster ID: 1111 (11111111-1111-4111-8111-111111111111)", SB).replace(
         "10.44.0.", "fd00::"

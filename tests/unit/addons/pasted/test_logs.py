@@ -59,7 +59,7 @@ def test_log_alone_is_rejected_with_matching_explain_command(log: str, name: str
     with pytest.raises(BadInput) as caught:
         read_cluster([Text("ovn.log", STARTUP_LINE + log)], partly=True)
     assert caught.value.todo.startswith(f"ovnswap explain {name}")
-    assert "kubectl ko nb status" in caught.value.todo
+    assert PASTE_ADVICE in caught.value.todo
     assert caught.value.seen.startswith("ovn.log, line ")
     assert len(caught.value.seen) < 400
 

@@ -109,7 +109,6 @@ def test_invalid_json_or_yaml_is_rejected_with_line_number() -> None:
         (lambda items: items[4].pop("spec"), "field spec"),
         (lambda items: items[7]["spec"]["template"].pop("metadata"), "spec.template.metadata"),
         (lambda items: items[0]["status"]["addresses"][0].pop("type"), "status.addresses[0].type"),
-        (lambda items: items[7]["spec"]["template"]["spec"]["containers"][0]["env"][0].update(value="x"), "NODE_IPS"),
     ],
 )
 def test_invalid_or_missing_object_field_is_rejected(change, expected: str) -> None:

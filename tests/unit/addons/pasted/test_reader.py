@@ -381,7 +381,6 @@ def test_documented_addition_requires_listing_with_new_node() -> None:
         (NODES.replace("172.18.0.6", "x"), "node listing, line 6"),
         (NODES + NODES.splitlines()[2].replace("Ready", "NotReady") + "\n", "line 7: "),
         (NODES.replace("172.18.0.6", "172.18.0.3"), r"kube-ovn-control-plane\b.*spare.*172\.18\.0\.3"),
-        (NODES.replace("172.18.0.5", "172.18.0.9"), rf"line 4: {OLD_NODE}.*172\.18\.0\.9.*172\.18\.0\.5"),
         (NODES.replace(OLD_NODE, "m2"), rf"line 4: 172\.18\.0\.5.* m2 .*{OLD_NODE}"),
     ],
 )
@@ -416,7 +415,7 @@ def test_corrupted_node_listing_gives_view_or_bad_input(rng: random.Random) -> N
 )
 def test_pod_listing_without_central_pod_is_rejected(text: str) -> None:
     error = assert_rejected("no cluster information .* the pod listing", text)
-    assert "get pod -o wide" in error.todo
+    assert re.search("get pod -o wide|ovnswap collect", error.todo)
 
 
 @pytest.mark.parametrize(
@@ -482,9 +481,9 @@ def test_facts_missing_from_input_are_marked_unknown() -> None:
 
 
 def test_status_of_both_databases_is_required() -> None:
-    assert "kubectl ko sb status" in assert_rejected("sb", PODS, NB).todo
-    assert "kubectl ko nb status" in assert_rejected("nb", PODS, SB).todo
-    with pytest.raises(BadInput, match="kubectl ko nb status"):
+    assert "cluster/status OVN_Southbound" in assert_rejected("sb", PODS, NB).todo
+    assert "cluster/status OVN_Northbound" in assert_rejected("nb", PODS, SB).todo
+    with pytest.raises(BadInput, match="cluster/status OVN_Northbound"):
         view_from_text(PODS, [])
 
 

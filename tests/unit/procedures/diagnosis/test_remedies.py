@@ -59,7 +59,11 @@ def test_advice_that_suggests_plan_contains_no_mutating_commands(situation: Call
         (healthy(3, 1).kill(C), f"start {C} again", f"ovnswap plan replace {C} --with {D}"),
         (without_node(healthy(3, 1), C), "", f"ovnswap plan replace 172.18.0.5 --with {D}"),
         (without_node(healthy(3), C), "", "ovnswap plan replace 172.18.0.5 --with SPARE"),
-        (moved(healthy(3), C, "172.18.0.23"), "", f"ovnswap plan readdress {C}"),
+        (
+            moved(healthy(3), C, "172.18.0.23"),
+            f"if {C} should still have 172.18.0.5, restore that address (the kubelet's --node-ip)",
+            f"ovnswap plan readdress {C}",
+        ),
         (healthy(3).kill(A).kill(B).kill(C), f"start {A}, {B} and {C} again", ""),
     ],
     ids=["down", "deleted", "deleted, no spare node", "moved", "no power"],

@@ -1,0 +1,131 @@
+"""A file from collect.sh is never bad input, whatever values the cluster has and whichever requests fail."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.errors import ExitCode
+from harness.executors.sim.executor import SimulatedExecutor
+from tests.support.cli import ovnswap
+from tests.support.collect.fake_kubectl import create_fake_kubectl
+from tests.support.truth.seeds import shift_by_seed
+
+pytestmark = pytest.mark.slow
+
+SPEC = ClusterSpec(members=3, spares=1)
+NODES = SPEC.node_names()
+SAMPLES = 400 if os.environ.get("OVN_SAMPLE") == "all" else 30
+WRONG_LISTS = ("db-a,db-b,db-c", "172.18.0.3,172.18.0.3", "10.9.0.0/24", "fd00::7", "a b;$(id)", "")
+WRONG_ADDRESSES = ("100.64.0.9", "172.18.0.3", "172.18.0.6", "fd00::7")
+
+Objects = list[dict[str, Any]]
+
+
+def pick(objects: Objects, rng: random.Random, *kinds: str) -> dict[str, Any]:
+    candidates = [item for item in objects if item["kind"] in kinds]
+    central = [item for item in candidates if item["metadata"]["name"].startswith("ovn-central")]
+    return rng.choice(central if central and rng.random() < 0.8 else candidates)
+
+
+def set_address_list(objects: Objects, rng: random.Random) -> None:
+    item = pick(objects, rng, "Deployment", "DaemonSet", "Pod")
+    for container in item["spec"].get("template", item)["spec"]["containers"]:
+        for variable in container.get("env", ()):
+            if variable["name"].endswith("_IPS"):
+                variable["value"] = rng.choice(WRONG_LISTS)
+
+
+def set_node_address(objects: Objects, rng: random.Random) -> None:
+    addresses = [{"type": "InternalIP", "address": address} for address in WRONG_ADDRESSES]
+    pick(objects, rng, "Node")["status"]["addresses"] = rng.sample(addresses, rng.randint(0, 2))
+
+
+def set_pod_address(objects: Objects, rng: random.Random) -> None:
+    pick(objects, rng, "Pod")["status"]["podIP"] = rng.choice(WRONG_ADDRESSES)
+
+
+def move_pod(objects: Objects, rng: random.Random) -> None:
+    pick(objects, rng, "Pod")["spec"]["nodeName"] = rng.choice((*NODES, "deleted-node"))
+
+
+def unregister_node(objects: Objects, rng: random.Random) -> None:
+    pick(objects, rng, "Node")["status"] = {"nodeInfo": {"kubeletVersion": ""}}
+
+
+def set_replicas(objects: Objects, rng: random.Random) -> None:
+    pick(objects, rng, "Deployment")["spec"]["replicas"] = rng.choice((0, 1, 7))
+
+
+CHANGES: tuple[Callable[[Objects, random.Random], None], ...] = (
+    set_address_list,
+    set_node_address,
+    set_pod_address,
+    move_pod,
+    unregister_node,
+    set_replicas,
+)
+
+
+def change_objects(text: str, rng: random.Random) -> str:
+    """Return the file that collect.sh would write if one or two objects had other values. It has one per line."""
+    lines = text.split("\n")
+    positions = [at for at, line in enumerate(lines) if line.startswith('{"kind":') and '"List"' not in line]
+    objects = [json.loads(lines[at].removesuffix(",")) for at in positions]
+    for change in rng.choices(CHANGES, k=rng.randint(1, 2)):
+        change(objects, rng)
+    for at, item in zip(positions, objects, strict=True):
+        lines[at] = json.dumps(item, separators=(",", ":")) + "," * lines[at].endswith(",")
+    return "\n".join(lines)
+
+
+@pytest.fixture(scope="module")
+def collected(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[str]]:
+    """Yield the files of a healthy cluster and of a cluster with a dead member."""
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        healthy = create_fake_kubectl(lab, tmp_path_factory.mktemp("healthy")).collect().stdout
+        lab.inject(Fault(FaultKind.NODE_DOWN, (NODES[1],)))
+        lab.sleep(90)
+        yield [healthy, create_fake_kubectl(lab, tmp_path_factory.mktemp("broken")).collect().stdout]
+
+
+def read_findings(text: str, directory: Path) -> list[dict[str, Any]] | None:
+    """Return the findings of ``status``, or None if it refused. Neither it nor ``plan`` may report bad input."""
+    (path := directory / "cluster.txt").write_text(text)
+    status = ovnswap("status", str(path), "-o", "json")
+    assert status.exit_code in (ExitCode.OK, ExitCode.REFUSED), status.output
+    # Name the member by its address, which is valid even if its Node is missing.
+    plan = ovnswap("plan", "remove", "172.18.0.5", "--accept-stall", str(path))
+    assert plan.exit_code in (ExitCode.OK, ExitCode.REFUSED), plan.output
+    return None if status.exit_code else json.loads(status.stdout)["findings"]
+
+
+def test_collected_file_with_wrong_values_is_never_bad_input(
+    collected: list[str], tmp_path: Path, pytestconfig: pytest.Config
+) -> None:
+    reported = set()
+    for number in shift_by_seed(range(SAMPLES), pytestconfig):
+        rng = random.Random(number)
+        print(f"cluster {number}")
+        findings = read_findings(change_objects(rng.choice(collected), rng), tmp_path) or ()
+        assert all(finding["todo"] for finding in findings)
+        reported |= {finding["id"] for finding in findings}
+    assert reported & {"invalid-node-ips", "node-address-differs", "unexplained-state"}
+
+
+@pytest.mark.parametrize("request_word", ["node", "pod", "exec", "deployment,daemonset", "get"])
+def test_collected_file_with_failed_request_is_never_bad_input(request_word: str, tmp_path: Path) -> None:
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        kubectl = create_fake_kubectl(lab, tmp_path)
+    kubectl.fails[request_word] = "Error from server (Forbidden): the policy lockdown denies this request"
+    findings = read_findings(kubectl.collect().stdout, tmp_path)
+    assert findings is None or "lockdown" in json.dumps(findings)
