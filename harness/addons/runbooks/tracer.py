@@ -275,7 +275,8 @@ class CommandTracer(RunbookInterpreter):
             return await shell.call(["echo", "eth0"], call.streams)
         is_file = program is None and "/" in call.name and shell.files.is_file(call.name)
         is_mutating = call.name in _MUTATING_PROGRAMS or call.name not in self.shell.programs
-        if self._muted or is_file or not is_mutating or (call.name == "kubectl" and {"exec", "--"} <= {*call.words}):
+        is_exec = call.name == "kubectl" and {"exec", "--"} <= {*normalize_command([call.name, *call.words])}
+        if self._muted or is_file or not is_mutating or is_exec:
             return await super().run(call, program)
         normalized = [command for words in self._normalize_call(call) for command in self._split_and_generalize(words)]
         changes = [self._hear(call, words) for words in normalized if not _is_ignored(words)]
