@@ -23,6 +23,33 @@ groups:
           summary: The OVN {{ $labels.database }} database has no quorum and cannot commit writes.
           description: Run `ovnswap status` for the cause and the fix. Do not delete any database files.
 
+      - alert: OvnDatabaseDataAtRisk
+        expr: |
+          max by (cluster, id) (
+            ovnswap_findings{verdict="refused", id=~"second-cluster|two-leaders|inconsistent-data|LAST-COPY"}
+              unless on (cluster, job, instance) instance:ovnswap_collection_timestamp_seconds:superseded
+          ) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The OVN databases have a split brain or inconsistent data ({{ $labels.id }}).
+          description: Run `ovnswap status` for the cause and the fix. Do not restart pods or delete any database files.
+
+      # This rule has no `id` label, because its timer must keep running while one finding turns into another.
+      - alert: OvnDatabaseBlockingFinding
+        expr: |
+          sum by (cluster) (
+            ovnswap_findings{verdict="refused"}
+              unless on (cluster, job, instance) instance:ovnswap_collection_timestamp_seconds:superseded
+          ) > 0
+        for: 15m # A rollout or a node replacement causes blocking findings for a few minutes.
+        labels:
+          severity: warning
+        annotations:
+          summary: ovn-central has a problem that blocks changes.
+          description: Do not restart or drain an ovn-central node. Run `ovnswap status` for the cause and the fix.
+
       - alert: OvnDatabaseCannotTolerateFailure
         expr: |
           min by (cluster, database) (

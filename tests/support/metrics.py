@@ -50,7 +50,7 @@ def _render_status(status: MemberStatus) -> str:
     return re.sub(r"172\.18\.0\.(\d)", lambda match: f"10.0.0.{int(match[1]) - 2}", text)
 
 
-def respond_as_healthy_cluster(*unreachable_pods: int) -> Callable[[Socket, list[str]], None]:
+def respond_as_healthy_cluster(*unreachable_pods: int, storage: str = "ok") -> Callable[[Socket, list[str]], None]:
     """Return an exec handler for the pods of :func:`live_cluster`. Exec fails in the pods with the given numbers."""
     view = healthy(3).view()
 
@@ -62,7 +62,7 @@ def respond_as_healthy_cluster(*unreachable_pods: int) -> Callable[[Socket, list
         for database in DATABASES:
             if database.schema in command:
                 text = _render_status(view.report(database, names_of(3)[number - 1]).status)
-                socket.send(1, f"{text.rstrip()}\nstatus: ok\n".encode())
+                socket.send(1, f"{text.rstrip()}\nstatus: {storage}\n".encode())
         socket.end()
 
     return respond
@@ -73,6 +73,8 @@ def live_cluster(directory: Path) -> Iterator[tuple[ApiServer, tuple[str, ...]]]
     """Yield an API server with a healthy cluster whose leader is on n1, and the options that select it."""
     with api_server() as server:
         fill(server)
+        for number in (1, 2, 3):  # Without this label, which the Deployment selects, a finding would block changes.
+            server.objects[f"/api/v1/nodes/n{number}"]["metadata"]["labels"]["kubernetes.io/os"] = "linux"
         server.exec = respond_as_healthy_cluster()
         config = kubeconfig(directory / "config", server.url)
         yield server, ("--backend", "kube", "--kubeconfig", str(config), "--context", "lab", "--allow-cluster", UID)

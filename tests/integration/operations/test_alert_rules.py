@@ -4,17 +4,29 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+import yaml
 
+from harness.cluster import Database
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.preflight import REFUSED, WARN, Check
+from harness.procedures.diagnosis import CATALOGUE
+from harness.report.prometheus import format_metrics
+from harness.report.status import build_status_report
 from tests.support.api_server import DEPLOYMENT
 from tests.support.cli import OLD_NODE
 from tests.support.metrics import CLUSTER_FILES, RULES, TIMESTAMP, export, live_cluster, respond_as_healthy_cluster
+from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT
+from tests.support.views import healthy
 
 PROMTOOL = shutil.which("promtool", path=f"{os.environ['PATH']}{os.pathsep}{ROOT / '.make' / 'bin'}")
 pytestmark = pytest.mark.skipif(PROMTOOL is None, reason="needs promtool: run ci/setup.sh tests")
@@ -29,15 +41,18 @@ def for_both_databases(name: str) -> Alerts:
 
 NO_TOLERANCE = for_both_databases("OvnDatabaseCannotTolerateFailure")
 COLLECTION_FAILED = [("OvnswapCollectionFailed", "")]
+BLOCKED, DATA_AT_RISK = ("OvnDatabaseBlockingFinding", ""), ("OvnDatabaseDataAtRisk", "")
+CRITICAL_IDS = ("second-cluster", "two-leaders", "inconsistent-data", "LAST-COPY")
 EXPECTED_ALERTS: dict[str, Alerts] = {
     "healthy": [],
-    "degraded": NO_TOLERANCE,
-    "no-quorum": for_both_databases("OvnDatabaseNoQuorum"),
-    "all-down": for_both_databases("OvnDatabaseNoQuorum"),
-    "duplicate-member": [("OvnDatabaseStaleMember", "nb"), ("OvnDatabaseCannotTolerateFailure", "nb")],
-    "deleted-node": [*for_both_databases("OvnDatabaseStaleMember"), *NO_TOLERANCE],
-    "follower-not-queried": COLLECTION_FAILED,
-    "leader-not-queried": COLLECTION_FAILED,
+    "degraded": [*NO_TOLERANCE, BLOCKED],
+    "no-quorum": [*for_both_databases("OvnDatabaseNoQuorum"), BLOCKED],
+    "all-down": [*for_both_databases("OvnDatabaseNoQuorum"), BLOCKED],
+    "inconsistent-data": [DATA_AT_RISK, BLOCKED],
+    "duplicate-member": [("OvnDatabaseStaleMember", "nb"), ("OvnDatabaseCannotTolerateFailure", "nb"), BLOCKED],
+    "deleted-node": [*for_both_databases("OvnDatabaseStaleMember"), *NO_TOLERANCE, BLOCKED],
+    "follower-not-queried": [*COLLECTION_FAILED, BLOCKED],
+    "leader-not-queried": [*COLLECTION_FAILED, BLOCKED],
     "failed": COLLECTION_FAILED,
 }
 
@@ -53,6 +68,8 @@ def outputs(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     }
     with live_cluster(tmp_path_factory.mktemp("cluster")) as (server, options):
         results["healthy"] = export(*options)
+        server.exec = respond_as_healthy_cluster(storage="ovsdb error: inconsistent data")
+        results["inconsistent-data"] = export(*options)
         server.exec = respond_as_healthy_cluster(3)
         results["follower-not-queried"] = export(*options)
         server.exec = respond_as_healthy_cluster(1)
@@ -88,15 +105,61 @@ def assert_alerts(series: list[dict[str, str]], alerts: Alerts, directory: Path)
         {"labels": f'{{alertname="{name}"' + (f',database="{database}"}}' if database else "}"), "value": 1}
         for name, database in alerts
     ]
-    check = {"expr": 'count by (alertname, database) (ALERTS{alertstate="firing"})', "eval_time": "20m"}
-    test = {"interval": "1m", "input_series": series, "promql_expr_test": [{**check, "exp_samples": samples}]}
+    assert_query(series, 'count by (alertname, database) (ALERTS{alertstate="firing"})', "20m", samples, directory)
+
+
+def assert_query(series: list[dict[str, str]], query: str, at: str, samples: Sequence[object], directory: Path) -> None:
+    """Evaluate the shipped rules on ``series``, and check that ``query`` returns ``samples`` at the time ``at``."""
+    check = {"expr": query, "eval_time": at, "exp_samples": samples}
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
     (path := directory / "test.yaml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [test]}))
     run_promtool("test", "rules", path)
 
 
-def test_shipped_rule_tests_pass() -> None:
-    run_promtool("check", "rules", RULES)
-    run_promtool("test", "rules", RULES.with_name("alerts_test.yaml"))
+@pytest.mark.parametrize("name", ["alerts", "backup_alerts"])
+def test_shipped_rule_tests_pass(name: str) -> None:
+    run_promtool("check", "rules", RULES.with_name(f"{name}.yaml"))
+    run_promtool("test", "rules", RULES.with_name(f"{name}_test.yaml"))
+
+
+def test_backup_rules_select_shipped_cronjob() -> None:
+    manifests = yaml.safe_load_all((ROOT / "examples" / "in-cluster" / "backup.yaml").read_text())
+    names = {manifest["metadata"]["name"] for manifest in manifests if manifest["kind"] == "CronJob"}
+    assert set(re.findall(r'cronjob="([^"]+)"', RULES.with_name("backup_alerts.yaml").read_text())) == names
+
+
+def test_every_blocking_finding_raises_alert(tmp_path: Path) -> None:
+    """Simulate one cluster for each condition, whose metrics contain only that finding."""
+    view, series, expected = healthy(3).view(), [], []
+    report = build_status_report(view)
+    for condition in CATALOGUE:
+        finding = Check(condition.id, REFUSED if condition.blocks_plans else WARN, "")
+        metrics = format_metrics(view, replace(report, findings=(finding,)), datetime.now(UTC))
+        for item in to_series(metrics):
+            series.append({**item, "series": item["series"].replace("{", f'{{cluster="{condition.id}",', 1)})
+        expected += [(condition.id, "warning")] * condition.blocks_plans
+    expected += [(name, "critical") for name in CRITICAL_IDS]
+    samples = [{"labels": f'{{cluster="{name}",severity="{severity}"}}', "value": 1} for name, severity in expected]
+    assert_query(series, 'count by (cluster, severity) (ALERTS{alertstate="firing"})', "20m", samples, tmp_path)
+
+
+def test_split_brain_raises_critical_alert_within_two_minutes(operators: Operators, tmp_path: Path) -> None:
+    first = operators.lab.view().labelled()[0].name
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        operators.lab.inject(Fault(kind, (first,)))
+    operators.lab.sleep(120.0)
+    assert len({status.cluster_id for _, status in operators.lab.view().statuses(Database.NB)}) == 2
+    series = to_series(operators.type("status", "-o", "prometheus").stdout)
+    query = 'count by (id) (ALERTS{alertstate="firing",alertname="OvnDatabaseDataAtRisk",severity="critical"})'
+    assert_query(series, query, "2m", [{"labels": '{id="second-cluster"}', "value": 1}], tmp_path)
+
+
+def test_blocking_findings_raise_alert_only_if_they_outlast_change(tmp_path: Path) -> None:
+    first = {"series": 'ovnswap_findings{id="ROLLOUT",verdict="refused"}', "values": "1x9 stale"}
+    second = {"series": 'ovnswap_findings{id="PODS",verdict="refused"}', "values": "_x10 1x20"}
+    timestamp = {"series": TIMESTAMP, "values": "0+60x30"}
+    assert_alerts([timestamp, first], [], tmp_path)
+    assert_alerts([timestamp, first, second], [BLOCKED], tmp_path)
 
 
 @pytest.mark.parametrize("case", EXPECTED_ALERTS)
@@ -115,4 +178,4 @@ def test_missing_output_raises_alert(tmp_path: Path) -> None:
 
 def test_only_newest_output_raises_alerts(outputs: Mapping[str, str], tmp_path: Path) -> None:
     old = [series for case in EXPECTED_ALERTS for series in to_series(outputs[case], case, is_refreshed=False)]
-    assert_alerts([*old, *to_series(outputs["degraded"])], NO_TOLERANCE, tmp_path)
+    assert_alerts([*old, *to_series(outputs["degraded"])], EXPECTED_ALERTS["degraded"], tmp_path)

@@ -28,9 +28,10 @@ def test_documented_metrics_and_labels_match_output() -> None:
     documented = {name: {*re.findall(r"\w+", labels)} for name, labels in rows}
     assert documented == {name: {*re.findall(r'(\w+)="', labels)} for name, labels in samples}
     assert {*documented} == {*METRICS}
-    assert {*re.findall(r"(?m)^\| `(Ovn\w+)`", page)} == {*re.findall(r"alert: (\w+)", RULES.read_text())}
+    rules = "".join(path.read_text() for path in RULES.parent.glob("*alerts.yaml"))
+    assert {*re.findall(r"(?m)^\| `(Ovn\w+)`", page)} == {*re.findall(r"alert: (\w+)", rules)}
 
 
 def test_rules_use_only_existing_metrics() -> None:
-    for path in RULES.parent.glob("*.yaml"):
+    for path in RULES.parent.glob("alerts*.yaml"):
         assert set() < {*re.findall(r"\bovnswap_\w+", path.read_text())} <= {*METRICS}
