@@ -99,7 +99,7 @@ def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions
     if not _is_referenced(view, old_node) and (_is_fully_added(view, new_node) or not _is_referenced(view, new_node)):
         error = NothingToDo if _is_fully_added(view, new_node) else BadInput
         raise error(_describe_non_member(view, old_node), todo="run ovnswap status to list the members")
-    _reject_existing_member(view, old_node, new_node)
+    _reject_existing_member(view, old_node, new_node, options)
     return _build_validated_plan(view, old_node, new_node, options)
 
 
@@ -161,23 +161,26 @@ def _add_external_notes(view: ClusterView, plan: Plan) -> Plan:
     return replace(plan, notes=(*plan.notes, *filter(None, notes)))
 
 
-def _reject_existing_member(view: ClusterView, old: Node, new: Node) -> None:
-    """Raise :class:`BadInput` if both nodes are full members and removing ``old`` would reduce fault tolerance.
+def _reject_existing_member(view: ClusterView, old: Node, new: Node, options: PlanOptions) -> None:
+    """Raise :class:`BadInput` if the replacement would only remove ``old``, and that would reduce fault tolerance.
 
-    The new node is also a member after an interrupted replacement, which must not be rejected. That state is
-    recognized by an extra member, a paused rollout, or ``old`` being absent from NODE_IPS, the labeled nodes or the
-    Raft configuration.
+    This is the case if ``new`` is already a member, or if another, incomplete change is adding it. An interrupted run
+    of the same replacement is not rejected, because it removes ``old`` from NODE_IPS when it adds ``new``.
     """
-    members = [health.member_hosts(view, database) for database in DATABASES]
-    host_lists = [*members, lookup.read_node_ips(view), [node.address for node in view.labelled()]]
-    if _has_incomplete_change(view) or not all({old.address, new.address} <= set(hosts) for hosts in host_lists):
+    both, current = {old.address, new.address}, _find_current_members(view, options)
+    if not (both <= set(lookup.read_node_ips(view)) and both <= set(current)):
         return
-    remaining = min(map(len, members)) - 1
+    host_lists = [health.member_hosts(view, database) for database in DATABASES]
+    host_lists.append(tuple(node.address for node in view.labelled()))
+    if not _has_incomplete_change(view) and not all(both <= set(hosts) for hosts in host_lists):
+        return
+    remaining = len(current) - 1
     if margin(remaining, remaining) == margin(remaining + 1, remaining + 1):
         return
     spare = next((node.name for node in view.nodes if node.ready and not _is_referenced(view, node)), "SPARE")
+    reason = "it is already a member" if lookup.is_member(view, new) else "an incomplete change is already adding it"
     raise BadInput(
-        f"{new.name} cannot replace {old.name} because it is already a member",
+        f"{new.name} cannot replace {old.name} because {reason}",
         why=f"the cluster would shrink to {remaining} member{'s' * (remaining != 1)}, "
         "which reduces its fault tolerance to "
         f"{margin(remaining, remaining)}",
@@ -186,14 +189,20 @@ def _reject_existing_member(view: ClusterView, old: Node, new: Node) -> None:
     )
 
 
+def _find_current_members(view: ClusterView, options: PlanOptions) -> tuple[str, ...]:
+    """Return the addresses that a plan starts from: NODE_IPS, or with ``--reconcile`` the members of both databases."""
+    listed = lookup.read_node_ips(view)
+    if not options.mend:
+        return listed
+    nb, sb = (health.member_hosts(view, database) for database in DATABASES)
+    return tuple(host for host in dict.fromkeys([*listed, *nb]) if host in nb and host in sb)
+
+
 def _build_change_plan(
     view: ClusterView, old: Node | None, new: Node | None, options: PlanOptions, reconciled: frozenset[str]
 ) -> Plan:
     """Build the plan that removes ``old`` and adds ``new`` in the best order. Either node may be None."""
-    members = lookup.read_node_ips(view)
-    if options.mend:
-        nb, sb = (health.member_hosts(view, database) for database in DATABASES)
-        members = tuple(host for host in dict.fromkeys([*members, *nb]) if host in nb and host in sb)
+    members = _find_current_members(view, options)
     after = tuple(host for host in members if old is None or host != old.address)
     if new is not None and not (new.address in after and lookup.is_member(view, new)):
         # Put the new node last, because the first address in NODE_IPS may bootstrap a cluster.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster import DATABASES, ClusterView, Fact, Versions, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
 from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
@@ -99,11 +99,20 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
         problem = error.seen if isinstance(error, OvnswapError) else str(error)
         if plan.procedure == ProcedureName.DOCUMENTED:
             return Durations(tuple(seconds), problem)
+        if _is_partially_changed(view):  # The failure concerns the simulator's healthy cluster, and not this one.
+            return UNKNOWN_DURATIONS
         told = f"the simulation, which starts from a healthy cluster, failed at step {len(seconds) + 1}: {problem}"
         return Durations(unavailable_reason=told)
     history = client.stop()
     waits = tuple(map(history.longest_stall, DATABASES))
     return Durations(tuple(seconds), longest_stalls=waits) if is_faithful else UNKNOWN_DURATIONS
+
+
+def _is_partially_changed(view: ClusterView) -> bool:
+    """Return whether the rollout is paused, or the members of nb, the members of sb and NODE_IPS differ."""
+    central = view.workload(CENTRAL)
+    host_sets = {frozenset(view.node_ips), *(frozenset(health.member_hosts(view, database)) for database in DATABASES)}
+    return len(host_sets) > 1 or (central is not None and central.paused)
 
 
 def _has_no_pods(step: Step) -> bool:
