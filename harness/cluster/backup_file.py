@@ -12,9 +12,9 @@ import re
 import stat
 import subprocess
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,8 @@ from harness.util.quoting import word
 
 _RECORD_HEADER_PATTERN = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d{1,19}) ([0-9a-f]{40})\n")
 _CLUSTERED_MAGIC = b"OVSDB CLUSTER"
+_DATE_PATTERN = re.compile(rb'[{,] ?"_date": ?(\d{1,14})[,}]')
+"""A transaction's timestamp. Row data cannot match, because quotes are escaped in JSON strings."""
 
 CONVERT_TIMEOUT = 600.0
 """Seconds allowed for converting a clustered file."""
@@ -177,7 +179,8 @@ class BackupFile:
     ``row_counts`` has the row count of each table in :data:`SUMMARIZED_TABLES`. ``installation_id`` is the value of
     :data:`INSTALLATION_ID_OPTION`, or "" if the backup has none. ``modified_at`` is the file's modification time, and
     ``digest`` is its SHA-256 checksum. ``schema_version`` changes between OVN releases. ``columns`` maps each
-    ``TABLE.COLUMN`` to its definition in the schema.
+    ``TABLE.COLUMN`` to its definition in the schema. ``last_transaction_at`` is the time of the last transaction that
+    has a timestamp, or None. Unlike the modification time, it does not change when the file is copied.
     """
 
     path: Path
@@ -188,6 +191,7 @@ class BackupFile:
     digest: str
     schema_version: str = ""
     columns: Mapping[str, str] = field(default_factory=dict)
+    last_transaction_at: datetime | None = None
 
     def format_row_counts(self) -> str:
         """Format the row counts as one line."""
@@ -229,7 +233,8 @@ def read_backup(path: Path) -> BackupFile:
             todo="pass a backup of nb or sb",
         )
     _run_ovsdb_tool(path, "show-log", str(path))  # This reads every record, so it fails on a truncated file.
-    if (partial := diagnose_loading(read_records(path))) is not None:
+    records = read_records(path)
+    if (partial := diagnose_loading(records)) is not None:
         raise partial.to_error(path)
     with path.open("rb") as file:
         file.readline()
@@ -256,7 +261,15 @@ def read_backup(path: Path) -> BackupFile:
         for table_name, known in tables.items()
         for column, described in known["columns"].items()
     }
-    return BackupFile(path, database, rows, identity, written, digest, version, columns)
+    return BackupFile(path, database, rows, identity, written, digest, version, columns, _find_last_date(records))
+
+
+def _find_last_date(records: Sequence[bytes]) -> datetime | None:
+    """Return the last ``_date`` of the transactions, which is in milliseconds since the epoch (ovsdb(5))."""
+    for record in reversed(records[1:]):
+        if match := _DATE_PATTERN.search(record):
+            return datetime.fromtimestamp(int(match[1]) / 1000, UTC)
+    return None
 
 
 def _run_ovsdb_tool(path: Path, *command: str) -> str:

@@ -145,7 +145,8 @@ def _save_database(executor: KubernetesExecutor, database: Database, notify: Cal
         notify(f"copying {database} from {node}")
         try:
             reply = Backup(database, node).act(executor, view)
-            assert reply is not None, "the Backup step replies with the path"
+            if reply is None:
+                raise StepFailed(f"the {database} server on {node} stopped during the copy")
             saved = _verify(Path(reply.text), database, node)
             # Without the cluster lock, a change or a failure can remove or rebuild the member during the copy.
             after = _wait_for_sources(executor, database)[1].get(node)

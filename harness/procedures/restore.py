@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database
@@ -44,11 +44,10 @@ def restore(view: ClusterView, file: str, database: str = "") -> Plan:
         RestoreBackup(target_database, path, digest),
         AwaitInOrder(),
     )
-    age = format_duration(int((datetime.now().astimezone() - backup.modified_at).total_seconds()) * 1000)
     restart = f"kubectl rollout restart deployment/kube-ovn-controller -n {view.namespace}"
     notes = (
         (
-            f"the backup is {age} old and contains {backup.format_row_counts()}. "
+            f"the backup {_describe_age(backup.last_transaction_at)} and contains {backup.format_row_counts()}. "
             f"All newer writes to {target_database} will be lost"
         ),
         f"afterwards, restart kube-ovn-controller to resynchronize from Kubernetes: {restart}",
@@ -59,3 +58,10 @@ def restore(view: ClusterView, file: str, database: str = "") -> Plan:
         check for check in check_raft_health(view) if not check.databases or target_database.value in check.databases
     )
     return Plan(ProcedureName.GUARDED, PlanVerb.RESTORE, None, lookup.to_target(first), steps, order, notes, checks)
+
+
+def _describe_age(last_transaction_at: datetime | None) -> str:
+    if last_transaction_at is None:
+        return "has an unknown age"
+    age = format_duration(max(0, int((datetime.now(UTC) - last_transaction_at).total_seconds())) * 1000)
+    return f"is {age} old (last transaction: {last_transaction_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC)"

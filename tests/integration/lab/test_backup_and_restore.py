@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -58,6 +59,8 @@ def test_restore_returns_rows_to_state_of_backup(tmp_path: Path, monkeypatch: py
         for file in backup["files"]:
             result = ovnswap("apply", "restore", file["path"], "--backend", "kube", "--yes", *options)
             assert result.exit_code == 0, result.output
+            before_first_step = " ".join(result.stderr.partition("digest:")[0].split())
+            assert re.search(rf"{file['database']} now contains \d+ \w+, .*\b\d+ Address_Set", before_first_step)
         assert names() == ["saved"]
 
         result = ovnswap(*backup_command)

@@ -89,6 +89,8 @@ class Operators:
         """Run an exec command. Status queries bypass the emulated shell, which makes runs several times faster."""
         if "transact" in command or "stopwatch/show" in command:
             reply = self.rows.answer(command)
+        elif tuple(command[:2]) == ("ovsdb-client", "query"):
+            reply = Reply(1, "simulated servers have no tables")
         elif command[3:4] == ["status"] and not api.takes and (pod := self.lab.kube.pods.get(place.pod)) is not None:
             reply = self.lab.status_text(
                 next(database for database in Database if database.schema in command), pod.node

@@ -198,7 +198,7 @@ def test_error_about_ambiguous_copies_names_their_nodes():
 def test_restore_requires_only_its_own_database_healthy_and_reports_backup_age(leaderless, refused, monkeypatch):
     written = datetime.now().astimezone() - timedelta(hours=5, minutes=1)
     backup = SimpleNamespace(
-        database=Database.NB, path=Path("nb"), digest="", modified_at=written, format_row_counts=str
+        database=Database.NB, path=Path("nb"), digest="", last_transaction_at=written, format_row_counts=str
     )
     monkeypatch.setattr(restore, "read_backup", lambda _path: backup)
     plan = restore.restore(healthy(3).leaderless(leaderless).view(), "nb")

@@ -16,7 +16,8 @@ from harness.procedures.plan import load
 from harness.procedures.restore import restore
 from harness.procedures.steps import CompareBackup, RestoreBackup
 from harness.report import json_data as data
-from tests.support.backups import create_backup
+from harness.report.wording import subject
+from tests.support.backups import create_backup, insert, write_backup
 from tests.support.cli import error_message, ovnswap
 from tests.support.views import healthy
 
@@ -141,3 +142,20 @@ def test_restore_rehearsal_terminates_if_cluster_stays_unhealthy(tmp_path):
     path = create_backup(tmp_path / "nb.backup")
     result = ovnswap("rehearse", "restore", str(path), "--at", "1:before:wipe@kube-ovn-control-plane2")
     assert "still unhealthy" in result.stdout
+
+
+def test_restore_takes_age_from_last_transaction_of_copied_file(tmp_path):
+    dated = [{**insert(number, f"set{number}"), "_date": date} for number, date in enumerate((10**12, 16 * 10**11), 1)]
+    path = write_backup(tmp_path / "nb.db", *dated, insert(3, '{"_date":1700000000000}'))
+    note = restore(healthy(3).view(), str(path)).notes[0]
+    assert "2020-09-13 12:26" in note
+    assert not re.search(r"\b\d+ m?s\b", note)
+
+
+def test_restore_reports_unknown_age_without_timestamp(tmp_path):
+    assert "unknown age" in restore(healthy(3).view(), str(write_backup(tmp_path / "nb.db", insert(1, "a")))).notes[0]
+
+
+def test_restore_plan_is_titled_with_database_and_file(tmp_path):
+    path = create_backup(tmp_path / "copy.db", "sb")
+    assert subject(restore(healthy(3).view(), str(path))) == f"restore sb from {path}"
