@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: ci/lab.sh up|ensure|reset|prepare|ready|status|down|config|describe
+# Usage: ci/lab.sh up|ensure|reset|prepare|ready|status|down|config|describe|kubernetes
 #
 # Manage a kind cluster with real ovn-central pods. Requires Docker.
 #
@@ -13,6 +13,8 @@
 #   down     Remove the cluster, the lab's ovn-central images and the files that the lab created.
 #   config   Print the kind configuration.
 #   describe Check that the selected chart and local image are available, and print the chart settings.
+#   kubernetes
+#            Print the Kubernetes release whose images are built from packages, or an empty line if images are pulled.
 #
 # Environment variables:
 #   LAB_NAME            The name of the cluster (default: ovnswap-lab).
@@ -27,7 +29,7 @@
 #                       kind's own images are pulled. The default is the release of the existing cluster, or else 1.34
 #                       when running as root with micromamba, unless the chart needs an image registry anyway.
 #   LAB_NODE_IMAGE      The image of the kind nodes.
-#   LAB_KIND            The kind binary (default: kind on PATH).
+#   LAB_KIND            The kind binary (default: kind on PATH, or else the one that ovnswap downloaded for this lab).
 #   LAB_INSTALL         "lab" (default) is the offline image: Debian's OVN with the lab's own start script, without a data
 #                       plane. "kube-ovn" installs the real Helm chart, and requires helm and the openvswitch kernel
 #                       module. LAB_CHART, LAB_VALUES and LAB_IMAGE each imply "kube-ovn".
@@ -67,6 +69,7 @@ cluster_exists() { kind get clusters 2>/dev/null | grep -x "$NAME" >/dev/null; }
 
 # shellcheck source=ci/kind/directory.sh
 source ci/kind/directory.sh
+[ -n "${LAB_KIND:-}" ] || type -P kind >/dev/null || [ ! -x "$DIR/kind" ] || KIND=$DIR/kind
 [ $# = 0 ] || adopt_earlier_lab
 
 CHART_SETTINGS=${LAB_CHART:-}$VALUES$LOCAL_IMAGE
@@ -178,8 +181,21 @@ load_image() {
   loaded=$(docker inspect -f '{{.Id}}' "$IMAGE" $(nodes))
   [ "$loaded" != "$(cat "$DIR/loaded" 2>/dev/null)" ] || return 0
   say "loading $IMAGE into the nodes"
-  quiet kind load docker-image "$IMAGE" --name "$NAME"
+  if needs_single_platform_archive; then
+    quiet docker save --platform "$(docker version -f '{{.Server.Os}}/{{.Server.Arch}}')" -o "$DIR/image.tar" "$IMAGE"
+    quiet kind load image-archive "$DIR/image.tar" --name "$NAME"
+    rm -f "$DIR/image.tar"
+  else
+    quiet kind load docker-image "$IMAGE" --name "$NAME"
+  fi
   echo "$loaded" >"$DIR/loaded"
+}
+
+# With Docker's containerd image store, a pulled image lists every platform but contains only one. kind imports all listed
+# platforms, and fails with "content digest not found". Older Docker releases cannot save a single platform.
+needs_single_platform_archive() {
+  docker info -f '{{.DriverStatus}}' | grep -F io.containerd.snapshotter >/dev/null &&
+    docker save --help | grep -e --platform >/dev/null
 }
 
 # Copy kubectl from a node, so that its version matches the cluster and the user does not have to install it.
@@ -242,10 +258,16 @@ wait_until() { # wait_until SECONDS WHAT COMMAND...
     [ $SECONDS -lt $deadline ] || { kc get pods -n "$NAMESPACE" -o wide >&2 || true; die "timed out waiting for $what"; }
     if [ $((SECONDS - reported)) -ge $PROGRESS_INTERVAL ]; then
       reported=$SECONDS
-      say "waiting for $what ($((SECONDS - started)) s)"
+      say "waiting for $what ($((SECONDS - started)) s)$(describe_unready_pods)"
     fi
     sleep 1
   done
+}
+
+describe_unready_pods() {
+  kc get pods -n "$NAMESPACE" --no-headers 2>/dev/null | awk '
+    { split($2, containers, "/") }
+    containers[1] != containers[2] && $3 != "Completed" { printf "%s %s (%s)", count++ ? "," : "; not Ready:", $1, $3 }' || true
 }
 
 # -- ovn-central -------------------------------------------------------------------------------------------------------
@@ -408,7 +430,7 @@ ensure_installed() {
     [ -z "$(installed_namespaces)" ] || uninstall
     install
   fi
-  wait_until $STARTUP_TIMEOUT "$MEMBERS voters in nb and sb" is_healthy
+  wait_until $STARTUP_TIMEOUT "$MEMBERS voters in nb and sb, and for the pods to be Ready" is_healthy
   wait_until 180 "all nodes to be Ready" all_nodes_ready
   say "$NAME has $MEMBERS voters in nb and sb; export KUBECONFIG=$CONFIG"
 }
@@ -471,5 +493,6 @@ case ${1:-} in
     "$1"
     ;;
   ready | status | down | config) "$1" ;;
+  kubernetes) echo "$KUBERNETES" ;;
   *) sed -n '2,/^set/{/^set/!s/^# \{0,1\}//p}' "$0" >&2 && exit 2 ;;
 esac

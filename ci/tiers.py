@@ -36,7 +36,7 @@ SYSTEM_NEEDS = {
 NIGHTLY_NEEDS = {
     "needs_compiled": "needs the compiled simulator",
     "needs_kind": "needs a kind cluster; implied by the kind backend",
-    "needs_libraries": "needs Ansible, Dask, kr8s or lightkube",
+    "needs_libraries": "needs Ansible, Dask, kr8s, lightkube or pytest-kind",
     "needs_old_api_servers": "needs the older API servers or the Go controller from `ci/kubernetes.sh all`",
     "needs_other_ovs": "needs the OVS releases that ci/ovs-roots.sh downloads; implied by a trixie or sid case",
 }

@@ -9,17 +9,15 @@ from __future__ import annotations
 import functools
 import os
 import shutil
-import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext
-from pathlib import Path
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from harness.cluster import CENTRAL
+from harness.cluster.faults import Fault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import LabExecutor
@@ -38,6 +36,9 @@ CHART_OPTIONS = {
 """The pytest options that select the Kube-OVN Helm chart, and the environment variable that each one sets."""
 
 INSTALLATION_KEY = pytest.StashKey["KindInstallation"]()
+
+_PROTECT_VARIABLE = "_LAB_PROTECT_CONTROL_PLANE"
+"""This variable is set while the cluster has only one control plane, unless the user asked for that."""
 
 
 def add_options(group: pytest.OptionGroup) -> None:
@@ -102,14 +103,11 @@ def extend_timeout(item: pytest.Item) -> None:
 def _choose_installation(config: pytest.Config) -> KindInstallation:
     """Choose between the Kube-OVN chart and the offline image for this pytest session.
 
-    Fail the current test if the user requested one that is unavailable.
+    Raises :class:`BadInput` if the user requested one that is unavailable.
     """
     from harness.executors.kind import installation
 
-    try:
-        config.stash[INSTALLATION_KEY] = chosen = installation.choose_installation()
-    except OvnswapError as error:
-        raise pytest.fail.Exception(f"the requested installation is unavailable: {error}", pytrace=False) from None
+    config.stash[INSTALLATION_KEY] = chosen = installation.choose_installation()
     _set_variable(config, "LAB_INSTALL", chosen.install)
     return chosen
 
@@ -133,56 +131,40 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
     """Create the cluster with pytest-kind, and delete it afterwards unless it existed before or is to be kept.
 
     pytest-kind's own fixture is not used, because it accepts no cluster configuration and downloads an old kind. Its
-    options still apply, except that LAB_NAME replaces ``--cluster-name``.
+    options still apply, except that LAB_NAME replaces ``--cluster-name``. If the cluster cannot be created, the whole
+    session ends.
     """
-    from filelock import FileLock
-
-    from harness.executors.kind import executor, lab_script, requirements
+    from harness.executors.kind import _cluster, lab_script
 
     option = functools.partial(config.getoption, default=None)
-    try:
-        name, directory = lab_script.cluster_name(), lab_script.lab_directory()
-    except OvnswapError as error:
-        raise pytest.fail.Exception(str(error), pytrace=False) from None
     report = _create_progress_reporter(config)
-    report(f"using {_choose_installation(config)}")
-    # Lock by cluster name, because sessions in other projects would reset the same cluster.
-    with FileLock(Path(tempfile.gettempdir(), f"{name}.tests.lock")), lab_script.report_progress(report):
-        if image := option("kind_image"):
-            _set_variable(config, "LAB_NODE_IMAGE", image)
-        image = lab_script.run("prepare").strip() or None
-        kind = shutil.which(requirements.kind_binary())
-        if kind is None:  # Fail here, because pytest-kind would otherwise download an old kind binary.
-            pytest.fail(f"{requirements.kind_binary()} not found -> add it to PATH, or use --kind-bin", pytrace=False)
-        kubeconfig = Path(option("kubeconfig") or directory / "kubeconfig").absolute()
-        kubectl = Path(option("kind_kubectl_bin") or shutil.which("kubectl") or directory / "kubectl")
-        cluster = executor.make_kind_cluster(kubeconfig, image, Path(kind), kubectl)
-        existed = name in subprocess.check_output([kind, "get", "clusters"], text=True).splitlines()
+    settings = _cluster.ClusterSettings(
+        keep=bool(option("keep_cluster") or option("ovn_keep")),
+        kubeconfig=option("kubeconfig"),
+        kubectl=option("kind_kubectl_bin"),
+        show_output=functools.partial(_suspend_capture, config),
+    )
+    if image := option("kind_image"):
+        _set_variable(config, "LAB_NODE_IMAGE", image)
+    with ExitStack() as stack:
         try:
-            report(f"reusing cluster {name}" if existed else f"creating cluster {name}")
-            with _suspend_capture(config):  # Show kind's own progress.
-                cluster.create(config_file=directory / "kind.yaml")
-            yield cluster
-        finally:
-            if existed or option("keep_cluster") or option("ovn_keep"):
-                report(f"keeping cluster {name}; to delete it, run: kind delete cluster --name {name}")
-            else:
-                report(f"deleting cluster {name}")
-                cluster.delete()
-                _remove_files(directory)
+            lab_script.lab_directory()  # Validate LAB_NAME and LAB_DIR first.
+            control_planes = _cluster.choose_control_planes(report)
+            report(f"using {_choose_installation(config)}")
+            is_requested = bool(os.environ.get(_cluster.CONTROL_PLANES_VARIABLE))
+            if control_planes == 1 and not is_requested:
+                stack.enter_context(_cluster.set_variables({_PROTECT_VARIABLE: "1"}))
+            cluster = stack.enter_context(_cluster.provide(settings, control_planes, report))
+        except OvnswapError as error:
+            raise _build_stop_exception(config, f"cannot run on kind: {error}") from None
+        yield cluster
 
 
-def _remove_files(directory: Path) -> None:
-    """Empty the lab's own ``directory``, except for the log, to which error messages refer."""
-    for name in ("kubeconfig", "kubectl"):  # ci/lab.sh links to these files from LAB_DIR.
-        link = directory.parent / name
-        if link.is_symlink() and link.readlink() == Path(directory.name, name):
-            link.unlink()
-    for path in directory.iterdir():
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        elif path.name != "log":
-            path.unlink()
+def _build_stop_exception(config: pytest.Config, message: str) -> BaseException:
+    """Return the exception that ends the session, so that ``message`` is printed once and not for each scenario."""
+    if hasattr(config, "workerinput"):  # xdist would report a worker that exits as a crash.
+        return pytest.fail.Exception(message, pytrace=False)
+    return pytest.exit.Exception(message, returncode=pytest.ExitCode.TESTS_FAILED)
 
 
 def _create_progress_reporter(config: pytest.Config) -> Callable[[str], None]:
@@ -214,7 +196,7 @@ class KindLab(Lab):
 
     @contextmanager
     def closing(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> Iterator[LabExecutor]:
-        from harness.executors.kind.executor import unsupported_reason
+        from harness.executors.kind.executor import KindExecutor, unsupported_reason
 
         if reason := unsupported_reason(spec or ClusterSpec(members=self._nodes)):
             pytest.skip(reason)
@@ -223,4 +205,13 @@ class KindLab(Lab):
                 central = executor.view().workload(CENTRAL)
                 if central is None or not central.sets_version_compatibility:
                     pytest.skip("this chart does not set OVN_VERSION_COMPATIBILITY: use --ovn-chart=v2")
+            if isinstance(executor, KindExecutor) and os.environ.get(_PROTECT_VARIABLE):
+                executor._check_fault = _skip_if_fault_stops_control_plane
             yield executor
+
+
+def _skip_if_fault_stops_control_plane(fault: Fault) -> None:
+    from harness.executors.kind import _cluster, _host, lab_script
+
+    if fault.kind in _cluster.NODE_STOPPING_FAULTS and f"{lab_script.cluster_name()}-control-plane" in fault.nodes:
+        pytest.skip(f"this fault would stop the only control plane -> for three, run: {_host.RAISE_LIMITS_COMMAND}")

@@ -92,7 +92,7 @@ def test_kind_backend_reports_every_missing_requirement(monkeypatch, tmp_path) -
     monkeypatch.setattr(shutil, "which", lambda name: None)
     monkeypatch.setattr(requirements, "LAB_SCRIPT", tmp_path / "lab.sh")
     reason = executors.unavailable_reason("kind")
-    assert all(name in reason for name in ("kubernetes", "pytest-kind", "ci/lab.sh", "docker", "kind.sigs.k8s.io"))
+    assert all(name in reason for name in ("kubernetes", "pytest-kind", "ci/lab.sh", "docker"))
 
 
 def test_summary_shows_worst_values_for_each_procedure_and_condition() -> None:

@@ -30,7 +30,14 @@ from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
 from harness.executors.kind import lab_script
 from harness.executors.kind.faults import SUPPORTED_FAULTS, KindFaults
-from harness.executors.kind.lab_script import DEFAULT_NAME, INSTALL_VARIABLE, SETUP_TIMEOUT, cluster_name, lab_directory
+from harness.executors.kind.lab_script import (
+    DEFAULT_NAME,
+    INSTALL_VARIABLE,
+    MAX_NODES,
+    SETUP_TIMEOUT,
+    cluster_name,
+    lab_directory,
+)
 from harness.executors.kind.requirements import LAB_SCRIPT, ROOT
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.api import ApiServerClient
@@ -45,6 +52,7 @@ __all__ = [
     "DEFAULT_NAME",
     "INSTALL_VARIABLE",
     "LAB_SCRIPT",
+    "MAX_NODES",
     "ROOT",
     "SETUP_TIMEOUT",
     "KindExecutor",
@@ -57,9 +65,6 @@ __all__ = [
 ]
 
 T = TypeVar("T")
-
-MAX_NODES = 4
-"""The maximum number of members plus spares in a spec. The cluster has three control plane nodes and one worker."""
 
 REQUEST_TIMEOUT = 2.0
 """The timeout for a network request to a server, in seconds."""
@@ -164,6 +169,8 @@ class KindExecutor(KubernetesExecutor):
         self._cleanup.callback(self._client.stop)
         self._injector = KindFaults(installation.directory, self._address, self._run_in_pod)
         self._cleanup.callback(self._injector.clear_faults, tuple(self._addresses))
+        self._check_fault: Callable[[Fault], None] = lambda fault: None
+        """A hook that can reject a fault by raising an exception, before the fault is injected or scheduled."""
         self._fired: list[tuple[float, Fault, bool]] = []
         self._address_cache: dict[Database, tuple[float, tuple[str, ...]]] = {}
         self.acquire(f"lab-{os.getpid()}-{time.time_ns() % 10**9}")
@@ -286,11 +293,14 @@ class KindExecutor(KubernetesExecutor):
             )
         for node in fault.nodes:
             self._address(node)
+        self._check_fault(fault)
         changed = self._injector.inject(fault)
         self._fired.append((self.now(), fault, changed))
         return changed
 
     def arm(self, plan: FaultPlan) -> None:
+        for timed in plan.faults:
+            self._check_fault(timed.fault)
         for timed in plan.faults:
             self._clock.call_later(timed.after, functools.partial(self.inject, timed.fault))
 

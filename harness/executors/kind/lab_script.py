@@ -20,6 +20,9 @@ from harness.executors.kind import requirements
 
 DEFAULT_NAME = "ovnswap-lab"
 
+MAX_NODES = 4
+"""The maximum number of members plus spares in a spec. The cluster has three control plane nodes and one worker."""
+
 INSTALL_VARIABLE = "LAB_INSTALL"
 """The variable that selects how ovn-central is installed: ``OFFLINE`` or ``CHART``."""
 

@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import tomllib
-from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -18,81 +17,18 @@ from harness import executors
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.executors.kind import executor, faults, installation, lab_script, requirements
+from harness.executors.kind import _cluster, _download, _host, executor, faults, installation, lab_script, requirements
+from tests.support.kind.machine import LAB, FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.views import healthy
 
 pytest_plugins = ["pytester"]
 
-LAB = "lab/.ovnswap-kind-fake"
-"""The lab's own directory in LAB_DIR."""
-
 KEPT_KUBECONFIG = "contexts:\n- name: kind-fake\n"
-
-PROGRAMS = {
-    "docker": 'echo id; [ "$1 $2 $3" != "image inspect missing" ]',
-    "kind": """case "$1 $2" in
-        "get clusters") cat "$STATE/clusters" ;;
-        "export kubeconfig") echo "current-context: kind-fake" >>"$6" ;;
-        "get nodes") printf 'lab-%s\\n' control-plane worker worker2 worker3 ;;
-    esac""",
-    # The installation fails, which ends the script before it waits for pods.
-    "helm": """case "$*" in
-        "show chart /"*) cat "$3/Chart.yaml" ;;
-        "show chart "*) [ ! -e "$STATE/offline" ] ;;
-        *" upgrade "*) exit 1 ;;
-    esac""",
-    "kubectl": """case "$*" in
-        *"get deployment/ovn-central"*) exit 1 ;;
-        *"get crds"*) cat "$STATE/crds" ;;
-        *"delete crd/"*) : >"$STATE/crds" ;;
-        *"get nodes -o go-template"*) printf '%s\\n' ovn.kubernetes.io/ip_address other.io/key ;;
-    esac""",
-}
-
-
-@dataclass
-class Machine:
-    """A machine with fake docker, kind, helm and kubectl, which log their arguments."""
-
-    state: Path
-
-    def calls(self, program: str, containing: str = "") -> list[str]:
-        lines = (self.state / "calls").read_text(encoding="utf-8").splitlines()
-        return [line for line in lines if line.startswith(f"{program} ") and containing in line]
-
-    def write(self, name: str, text: str = "") -> Path:
-        path = self.state / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text, encoding="utf-8")
-        return path
-
-    def write_chart(self, name: str) -> str:
-        return str(self.write("my chart/Chart.yaml", f'name: {name}\nappVersion: "1.15.9"\n').parent)
-
-    def run_until_install(self, command: str) -> str:
-        """Run the lab script, and return its ``helm upgrade`` command."""
-        with pytest.raises(lab_script.LabScriptFailed):
-            lab_script.run(command)
-        (call,) = self.calls("helm", " upgrade ")
-        return call
 
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
-    machine = Machine(tmp_path)
-    for name in ("calls", "clusters", "crds", "module"):
-        machine.write(name)
-    for name, body in PROGRAMS.items():
-        path = f"{LAB}/{name}" if name == "kubectl" else f"bin/{name}"
-        machine.write(path, f'#!/bin/bash\necho "{name} $*" >>"$STATE/calls"\n{body}\n').chmod(0o755)
-    for variable in [name for name in os.environ if name.startswith("LAB_")]:
-        monkeypatch.delenv(variable)
-    variables = {"STATE": tmp_path, "LAB_DIR": tmp_path / "lab", "LAB_NAME": "fake", "LAB_KUBERNETES": ""}
-    for variable, value in {**variables, "PATH": f"{tmp_path}/bin:/usr/bin:/bin"}.items():
-        monkeypatch.setenv(variable, str(value))
-    monkeypatch.setattr(installation, "has_kernel_module", (tmp_path / "module").exists)
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    return machine
+    return create_machine(tmp_path, monkeypatch)
 
 
 def test_installer_prefers_kube_ovn_chart_if_available(machine: Machine) -> None:
@@ -172,6 +108,19 @@ def test_install_passes_local_image_values_and_tls_to_chart_v2(machine: Machine,
     assert machine.calls("kind", "load docker-image ovnswap.local/kube-ovn:v1.15.9")
 
 
+@pytest.mark.parametrize("can_save_platform", [True, False])
+def test_install_loads_one_platform_from_containerd_image_store(machine, monkeypatch, can_save_platform: bool) -> None:
+    machine.write("docker-info", "[[driver-type io.containerd.snapshotter.v1]]\n")
+    machine.write("docker-save-help", "  --platform string\n" if can_save_platform else "  --output string\n")
+    monkeypatch.setenv("LAB_IMAGE", "my/image:dev")
+    machine.run_until_install("up")
+    archive = machine.state / LAB / "image.tar"
+    assert bool(machine.calls("docker", f"save --platform linux/arm64 -o {archive} ovnswap.local")) == can_save_platform
+    (load,) = machine.calls("kind", "kind load")
+    assert load.startswith(f"kind load image-archive {archive}" if can_save_platform else "kind load docker-image")
+    assert not archive.exists()
+
+
 def test_reset_removes_crds_and_annotations_before_installing(machine: Machine, monkeypatch) -> None:
     monkeypatch.setenv("LAB_CHART", "v1")
     machine.write("crds", "crd/subnets.kubeovn.io\ncrd/widgets.example.com\n")
@@ -212,28 +161,12 @@ def test_stale_disk_kills_servers_only_in_ovn_central_pod(machine: Machine) -> N
     assert not machine.calls("docker", "kill")
 
 
-class FakeCluster:
-    """A replacement for pytest-kind's KindCluster."""
-
-    def __init__(self) -> None:
-        self.events: list[str] = []
-
-    def create(self, config_file: Path) -> None:
-        assert yaml.safe_load(config_file.read_bytes())["kind"] == "Cluster"
-        self.events.append("create")
-
-    def delete(self) -> None:
-        self.events.append("delete")
-
-
 @pytest.fixture
 def cluster(machine: Machine, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """Set up a user's project with three scenarios, in which the kind backend creates simulated clusters."""
-    cluster, create = FakeCluster(), executors.create
+    cluster, create = replace_cluster(monkeypatch), executors.create
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
-    monkeypatch.setattr(executor, "make_kind_cluster", lambda *arguments: cluster)
-    monkeypatch.setattr(executors, "unavailable_reason", lambda backend: None)
     monkeypatch.setattr(executors, "create", lambda backend, spec, **options: create("sim", ClusterSpec(1)))
     pytester.makeini("[pytest]\naddopts = -p harness.pytest_plugin --ovn-backend kind --ovn-report out\n")
     pytester.makeconftest(
@@ -271,7 +204,9 @@ def test_session_keeps_cluster_if_requested_or_preexisting(pytester, machine, cl
 
 def test_session_fails_without_cluster_if_requested_chart_is_unavailable(pytester, machine, cluster) -> None:
     machine.write("offline")
-    pytester.runpytest_inprocess("--ovn-install=kube-ovn").assert_outcomes(errors=3)
+    result = pytester.runpytest_inprocess("--ovn-install=kube-ovn")
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    assert result.stdout.str().count("failed to get chart") == 1
     assert cluster.events == []
     assert pytester.runpytest_inprocess("--ovn-install=lab", "--ovn-chart=v2").ret == pytest.ExitCode.USAGE_ERROR
 
@@ -279,6 +214,76 @@ def test_session_fails_without_cluster_if_requested_chart_is_unavailable(pyteste
 def test_session_uses_kind_bin(pytester: pytest.Pytester, machine: Machine, cluster: FakeCluster) -> None:
     kind = (machine.state / "bin" / "kind").rename(machine.state / "other-kind")
     pytester.runpytest_inprocess(f"--kind-bin={kind}").assert_outcomes(passed=1, skipped=2)
+
+
+@pytest.mark.parametrize("problem", ["inotify", "download", "kind-bin", "create"])
+def test_session_stops_once_without_traceback_if_setup_fails(pytester, machine, cluster, monkeypatch, problem) -> None:
+    arguments = ["--kind-bin=/no/such/kind"] if problem == "kind-bin" else []
+    if problem == "inotify":
+        machine.set_inotify_limits(64, 8192)
+    if problem == "download":
+        (machine.state / "bin" / "kind").unlink()
+        monkeypatch.setattr(_download, "_fetch", lambda url, path: path.write_text("corrupt", encoding="utf-8"))
+    cluster.can_create = problem != "create"
+    result = pytester.runpytest_inprocess(*arguments)
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    result.assert_outcomes()
+    expected = {"inotify": "sysctl", "download": "SHA-256", "kind-bin": "/no/such/kind", "create": "known-issues"}
+    assert result.stdout.str().count(expected[problem]) == 1
+    assert cluster.events == (["delete"] if problem == "create" else [])
+
+
+def test_session_and_script_use_downloaded_kind(pytester, machine: Machine, cluster: FakeCluster, monkeypatch) -> None:
+    kind = (machine.state / "bin" / "kind").rename(machine.state / "downloaded")
+    monkeypatch.setattr(_download, "ensure_pinned_kind", lambda report: kind)
+    result = pytester.runpytest_inprocess("--ovn-keep")
+    result.assert_outcomes(passed=1, skipped=2)
+    assert f"{kind} delete cluster --name fake" in result.stdout.str()
+    machine.write("clusters", "fake\n")
+    lab_script.run("down")
+    assert machine.calls("kind", "delete cluster --name fake")
+
+
+def test_kind_is_not_downloaded_if_images_are_built_from_packages(machine: Machine, monkeypatch) -> None:
+    (machine.state / "bin" / "kind").unlink()
+    monkeypatch.setenv("LAB_KUBERNETES", "1.34")
+    monkeypatch.setattr(_download, "ensure_pinned_kind", lambda report: pytest.fail("kind was downloaded"))
+    _cluster._download_kind_if_missing(print)
+
+
+@pytest.mark.parametrize(("instances", "control_planes"), [(128, 1), (512, 3)])
+def test_session_fits_control_planes_to_inotify_limits(pytester, machine, cluster, instances, control_planes) -> None:
+    machine.set_inotify_limits(instances, 65536)
+    result = pytester.runpytest_inprocess()
+    assert cluster.roles == ["control-plane"] * control_planes + ["worker"] * (4 - control_planes)
+    assert (_host.RAISE_LIMITS_COMMAND in result.stdout.str()) == (control_planes == 1)
+
+
+@pytest.mark.parametrize("is_requested", [False, True])
+def test_session_skips_fault_on_only_control_plane_unless_requested(
+    pytester, machine: Machine, cluster: FakeCluster, monkeypatch, is_requested: bool
+) -> None:
+    class Lab(executor.KindExecutor):
+        def __init__(self) -> None:
+            self._addresses = {"fake-control-plane": "", "fake-worker": ""}
+            self._injector, self._fired = faults.KindFaults("/db", str, lambda node, script: True), []
+            self._check_fault, self._start = lambda fault: None, 0.0
+
+        def close(self) -> None:
+            pass
+
+    machine.set_inotify_limits(128, 8192)
+    monkeypatch.setenv("LAB_CONTROL_PLANES", "1" * is_requested)
+    monkeypatch.setattr(executors, "create", lambda *arguments, **options: Lab())
+    pytester.makepyfile(
+        """
+        from harness.cluster.faults import Fault, FaultKind
+        def test_worker(ovn): assert ovn().inject(Fault(FaultKind.PAUSE, ("fake-worker",)))
+        def test_control_plane(ovn): assert ovn().inject(Fault(FaultKind.PAUSE, ("fake-control-plane",)))
+        """
+    )
+    pytester.runpytest_inprocess().assert_outcomes(passed=1 + is_requested, skipped=1 - is_requested)
+    assert bool(machine.calls("docker", "pause fake-control-plane")) == is_requested
 
 
 def test_highest_row_number_ignores_rows_of_kube_ovn() -> None:
