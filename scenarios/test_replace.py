@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from harness import scenario
 from harness.cluster import Database
+from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import TODAY
-from harness.procedures import guarded
+from harness.procedures import guarded, steps
 from scenarios import support
 
 
@@ -26,6 +28,27 @@ def test_guarded_replace_keeps_quorum_and_every_write(
     assert len(outcome.end.expected) == members
     support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election
+
+
+def test_guarded_replace_keeps_every_write_if_member_freezes_at_kick(ovn: support.ClusterFactory, ovn_record) -> None:
+    """A remaining member is frozen for 30 s when the old node is about to be kicked from nb."""
+    executor = support.cluster(ovn, 3, spares=1)
+    old, _, frozen = support.labelled_nodes(executor)
+    spare = executor.view().nodes[-1].name
+    plan = guarded.replace(executor.view(), old, spare)
+    kick = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.Remove))
+    freeze, thaw = Fault(FaultKind.PAUSE, (frozen,)), Fault(FaultKind.RESUME, (frozen,))
+    faults = FaultPlan((TimedFault(0, freeze), TimedFault(30, thaw)))
+
+    outcome = scenario.swap_with_faults(
+        executor, lambda view: guarded.replace(view, old, spare), faults, from_step=kick
+    )
+
+    ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
+    assert [fault for _, fault, had_effect in executor.fired() if had_effect] == [freeze, thaw]
+    support.assert_end(outcome)
+    assert spare in support.labelled_nodes(executor)
+    assert old not in support.labelled_nodes(executor)
 
 
 @pytest.mark.ovn(backends=["sim"])

@@ -68,6 +68,7 @@ jobs:
       fail-fast: false
       matrix:
         chart: [v1, v2]
+        release: [default, latest]
     runs-on: ubuntu-24.04 # This image also has helm.
     timeout-minutes: 350
     steps:
@@ -76,7 +77,28 @@ jobs:
         with: {python-version: "3.12"}
       - run: pip install -c ci/constraints.txt -e '.[test,kind]'
       - run: sudo modprobe openvswitch
+      # Both charts are published for each release. Only chart v1's repository has an index that names the latest one.
+      - if: matrix.release == 'latest'
+        run: |
+          version=$(helm show chart kube-ovn --repo https://kubeovn.github.io/kube-ovn/ | sed -n 's/^version: *//p')
+          [[ $version =~ ^v?[0-9]+\.[0-9]+\.[0-9]+$ ]] || { echo "invalid chart version '$version'" && exit 1; }
+          echo "LAB_RELEASE=v${version#v}" | tee -a "$GITHUB_ENV"
       - run: pytest scenarios --ovn-backend kind --ovn-require-backend kind --ovn-chart=${{ matrix.chart }} --ovn-report out
       - if: always()
         uses: actions/upload-artifact@v7
-        with: {name: "kube-ovn-${{ matrix.chart }}", path: out}
+        with: {name: "kube-ovn-${{ matrix.chart }}-${{ matrix.release }}", path: out}
+  rehearse-on-kind: # The riskiest faults on real Kube-OVN, next to the simulator's predictions.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: pip install -c ci/constraints.txt -e '.[kind]'
+      - run: sudo modprobe openvswitch
+      - run: sudo rm "$(command -v kind)" # This also tests the download of kind and its pinned checksum.
+      - run: ovnswap rehearse replace kube-ovn-control-plane --with kube-ovn-control-plane4 --backend kind --runs 5 -f rehearsal.txt
+        env: {LAB_CHART: v2}
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: rehearse-on-kind, path: rehearsal.txt, if-no-files-found: ignore}

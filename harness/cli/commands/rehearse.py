@@ -83,6 +83,9 @@ def rehearse() -> None:
     PLAN is a plan saved with `ovnswap plan -o json`, or any runbook that `ovnswap lint` accepts. To model the lab on
     your cluster, pass a cluster file with --from, or use --backend kube. A real cluster is only read, never changed.
 
+    With --backend kind, the cases from --at or --runs run on real pods in a temporary cluster. Each result is shown
+    next to the simulator's prediction.
+
     MODULE:FUNCTION is a procedure written in Python (docs/how-to/write-a-procedure.md). It takes the arguments of the
     verb in its name, or of the verb given with --verb.
     """
@@ -121,9 +124,10 @@ _options = combine_options(
         "--runs",
         type=click.IntRange(1),
         metavar="N",
-        help="Maximum number of runs, spread across all injection points.",
+        help="Maximum number of runs, spread across all injection points. kind: the riskiest runs.",
     ),
     click.option("--faults", metavar="A,B", help=f"Inject only these fault types. Choices: {', '.join(FAULTS)}."),
+    click.option("--keep-cluster", is_flag=True, help="kind: keep the cluster, so that the next rehearsal reuses it."),
     help_section(
         ADVANCED_SECTION,
         aliased_option(
@@ -260,8 +264,11 @@ def _rehearse(
     _validate_options(
         options, source.backend, "runbook" if runbook is not None else change.verb if change is not None else ""
     )
-    with block_signals():
-        executors.import_backend(source.backend)
+    if context.params["keep_cluster"] and source.backend != "kind":
+        raise BadInput("--keep-cluster requires --backend kind", todo="remove the option")
+    if source.backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
+        with block_signals():
+            executors.import_backend(source.backend)
     lab = _build_lab(context, source)
     spec, is_inferred = adapt_lab_to_request(change, lab.spec), None
     if runbook is not None:
@@ -289,7 +296,7 @@ def _rehearse(
     )
     if options.tape_text:
         case = case.with_schedule(tape.parse(options.tape_text))
-    if options.is_one_run:
+    if options.is_one_run and source.backend != "kind":
         if plan is not None:
             rehearsing.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
@@ -313,6 +320,11 @@ def _rehearse(
         started_at=context.meta.get(START_TIME_KEY, time.monotonic()),
     )
     try:
+        if source.backend == "kind":
+            with block_signals():
+                from harness.cli import _kind_rehearsal
+            request = replace(request, case=replace(case, hits=planned_faults))
+            context.exit(_kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
         context.exit(rehearsing.run(request, options, LabOrigin(lab.collected_at, lab.assumptions)))
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
@@ -340,6 +352,8 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
     if plan is not None and plan.lab is not None:
         return replace(source, releases=plan.lab)
+    if source.backend == "kind" and plan is None:  # No earlier ovnswap version could rehearse on kind.
+        return with_current_releases(source)
     causes = {
         "a plan without recorded releases": plan is not None or is_export(text),
         "--at": bool(options.hits),
@@ -354,7 +368,9 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE
-STEP_ONLY_PARAMETERS = frozenset(("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check"))
+STEP_ONLY_PARAMETERS = frozenset(
+    ("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check", "keep_cluster")
+)
 """The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
 
@@ -411,18 +427,11 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
 
 
 def _validate_options(options: RehearseOptions, backend: str, subject: str) -> None:
-    """Raise :class:`BadInput` for an unsupported backend or incompatible options.
+    """Raise :class:`BadInput` for incompatible options.
 
     For example, ``--other-leader`` applies only to a single run, and ``--pairs`` only to a full rehearsal. ``subject``
     is an operation such as ``remove``, or the word ``runbook``. On real servers, a runbook supports only single runs.
     """
-    if backend not in ("sim", "ovsdb"):
-        todo = "rehearse with --backend sim or ovsdb, or use ovnswap apply on this backend"
-        raise BadInput(
-            f"cannot rehearse on the {backend} backend",
-            why="a rehearsal injects faults into a temporary lab",
-            todo=todo,
-        )
     if options.hits and options.calm:
         raise BadInput("--no-faults and --at cannot be combined", todo="remove one of them")
     if options.is_one_run and (options.schedules > 1 or options.pairs):

@@ -62,7 +62,7 @@ INVALID_ARGUMENTS = [
     ((*REMOVE, "--backend", "kube", "--pods", PODS), "--pods and --backend kube cannot be combined"),
     ((*REMOVE, *SIM, "--context", "x"), "--context has no effect with --backend sim"),
     ((*REMOVE, *TEXT, "--allow-cluster", "x"), "--allow-cluster has no effect with input files"),
-    (("rehearse", "remove", OLD_NODE, "--backend", "kind"), "cannot rehearse on the kind backend"),
+    (("rehearse", "remove", OLD_NODE, "--backend", "kind"), "--runs N"),
     ((*REMOVE, "--backend", "cloud"), "'cloud' is not one of"),
     ((*REMOVE, *SIM, "--time-scale", "1"), "--time-scale has no effect with --backend sim"),
     ((*REMOVE, "--backend", "ovsdb", "--seed", "1"), "--seed has no effect with --backend ovsdb"),
