@@ -183,17 +183,19 @@ class NodeController(Watcher):
         if eviction is not None:
             eviction.cancel()
         if node.name in self._api.nodes or frozen:
-            self._write_status(node, True, ())
+            self._write_status(node, True, (), has_booted=not frozen)
         else:  # The Node object was deleted, so the booting kubelet registers it again, without its former labels.
             self.add(node.name, node.address, {})
 
-    def _write_status(self, node: Node, ready: bool, effects: tuple[str, ...]) -> None:
+    def _write_status(self, node: Node, ready: bool, effects: tuple[str, ...], *, has_booted: bool = False) -> None:
         others = [
             condition
             for condition in node.item["status"]["conditions"]
             if condition["type"] not in MANAGED_CONDITION_TYPES
         ]
         status = {**node.item["status"], "conditions": [*others, *_node_conditions(ready, self._api.now())]}
+        if has_booted:
+            status["nodeInfo"] = {**status["nodeInfo"], "bootID": uid("boot", node.name, self._api.now())}
         self._write_node(
             node, {**node.item, "spec": _with_taints(node.item["spec"], UNREACHABLE_TAINT, effects), "status": status}
         )
