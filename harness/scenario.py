@@ -21,6 +21,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
 from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violation
+from harness.procedures._node_stop import check_live_stop
+from harness.procedures._stop_checks import is_allowed
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
 from harness.runner import Pace, Progress, RunResult
@@ -515,6 +517,11 @@ def power_off(executor: LabExecutor, name: str) -> None:
 
     executor.wait(is_not_ready, HEALTHY_TIMEOUT, f"node {name} to be NotReady")
     wait_until_healthy(executor, down=(node.address,))
+
+
+def may_stop(executor: LabExecutor, *names: str) -> bool:
+    """Return whether these nodes may go down now, as ``ovnswap check stop`` decides it."""
+    return is_allowed(check_live_stop(executor, names))
 
 
 def has_data_plane() -> bool:

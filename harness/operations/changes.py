@@ -154,7 +154,7 @@ def request_stop(cluster: ClusterRef, notify: Callable[[str], None], *, back: bo
         from harness.executors.kube import lease
 
         holder = lease.read(executor.api, executor.installation.namespace)
-        if holder is None or not holder.is_active:
+        if holder is None or not holder.is_active or holder.stopping:
             return False
         lease.request_stop(executor.api, executor.installation.namespace, holder.run_id, current_user())
     notify(f"asked the active run to stop: {holder.describe()}")

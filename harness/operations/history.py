@@ -101,6 +101,8 @@ def _with_logs(executor: KubernetesExecutor, view: ClusterView) -> ClusterView:
 def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> IncompleteChange | None:
     """Return the change that is in progress or unfinished on this cluster, or None."""
     holder, runs = connection.read_lock(executor)
+    if holder is not None and holder.stopping:
+        return IncompleteChange(f"locked by {holder.describe()}", holder.release_advice, live=True)
     if holder is not None and holder.is_active:
         current = next((record for record in runs if record.run_id == holder.run_id), None)
         prefix = f"{current.words}, by " if current is not None else "no changes yet, started by "

@@ -11,6 +11,7 @@ import click
 from harness.cli import change_output
 from harness.cli import suggestions as same_cluster
 from harness.cli.change_output import confirm_step, print_result, report_outcome, terminal_callbacks
+from harness.cli.commands._stop import apply_stop
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
@@ -149,6 +150,7 @@ def _plan_from_files(source: ClusterSource, request: PlanRequest, executor: Exec
 
 
 add_verbs(apply, _options, _apply)
+apply.add_command(apply_stop)
 add_saved_plan_command(
     apply, _options, _apply, "Run a saved plan, provided that the cluster has not changed since it was created."
 )

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from harness.cli.change_output import read_receipt
+from harness.cli.commands._stop import check_stop
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
@@ -165,7 +166,7 @@ def _check_permissions_and_lock(executor: KubernetesExecutor) -> list[Check]:
             REFUSED,
             f"locked by {holder.describe()}",
             "concurrent runs can cause quorum loss",
-            "wait for that run to finish",
+            holder.release_advice if holder.stopping else "wait for that run to finish",
         )
     try:
         executor.require(*REQUIRED_ROLES)
@@ -206,4 +207,5 @@ def _plan_or_stale_error(
 
 
 add_verbs(check, _options, _check)
+check.add_command(check_stop)
 add_saved_plan_command(check, _options, _check, "Run the preflight checks for a saved plan.")

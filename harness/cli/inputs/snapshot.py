@@ -59,6 +59,8 @@ class ClusterSnapshot:
     """The time at which the cluster was read. For files, this is the newest timestamp, or None if they have none."""
     example: bool = False
     """Whether this is the example lab that is shown if the user specifies no cluster."""
+    has_file_checks: bool = False
+    """Whether the input is a cluster file whose script has verified the database files."""
 
     @property
     def age(self) -> str:
@@ -157,6 +159,8 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     snapshot = ClusterSnapshot(
         view, names or "pasted output", parsed.files, parsed.assumptions, parsed.unread, read_at=collected_at
     )
+    has_file_checks = any(collection_time(item.content) and "check-cluster" in item.content for item in texts)
+    snapshot = replace(snapshot, has_file_checks=has_file_checks)
     note = f"{name} is {snapshot.age} old; run collect.sh again just before you change the cluster"
     return replace(snapshot, notes=(note,)) if snapshot.age else snapshot
 

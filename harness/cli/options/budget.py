@@ -5,12 +5,11 @@ If the time runs out before the required coverage is reached, the result is inco
 
 from __future__ import annotations
 
-import re
-
 import click
 
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
+from harness.util._durations import parse_seconds
 
 at_least_option = click.option(
     "--at-least",
@@ -31,9 +30,8 @@ def apply_min_coverage(code: ExitCode, coverage: str, min_coverage: str | None) 
 
 def parse_duration(text: str) -> float:
     """Convert ``90``, ``90s``, ``5m`` or ``1h`` to seconds. Raises :class:`BadInput` if it is invalid or zero."""
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)([smh]?)", text.strip())
-    seconds = float(match[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[match[2]] if match else 0.0
-    if seconds <= 0:
+    seconds = parse_seconds(text)
+    if not seconds:
         raise BadInput(
             f"invalid time budget {text!r}",
             why="expected a positive number followed by s, m or h",

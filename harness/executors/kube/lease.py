@@ -5,11 +5,13 @@ between machines. A run that fails to renew its Lease in time makes no further c
 after it has observed no renewal for a full lease duration, or if the holder was a local process that has exited.
 
 The Lease also stores the recent runs (:mod:`harness.cluster.run_record`), so that an interrupted run can be resumed
-from another machine. It can carry a stop request, which the holder reads at its next renewal.
+from another machine. It can carry a stop request, which the holder reads at its next renewal. A node's stop
+holds the Lease without renewing it (:mod:`._reservation`).
 """
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import threading
@@ -37,6 +39,8 @@ RENEW_INTERVAL = 15.0
 _ANNOTATION_PREFIX = "ovnswap/"
 _RUNS_ANNOTATION = run_record.ANNOTATION
 _STOP_ANNOTATION = _ANNOTATION_PREFIX + "stop"
+_STOPPING = "stopping"
+"""The annotation of a reservation. It maps each node that may stop to its boot ID, as JSON."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +51,7 @@ class LeaseHolder:
         seconds_since_renewal: Seconds since the last renewal, assuming that the clocks agree.
         ttl: The lease duration, in seconds.
         pid_namespace: The PID namespace in which ``pid`` is valid, as returned by :func:`_pid_namespace`.
+        stopping: The nodes whose stop has reserved the lock, or () if a run holds it.
     """
 
     run_id: str
@@ -58,6 +63,15 @@ class LeaseHolder:
     seconds_since_renewal: float
     ttl: int
     pid_namespace: str = ""
+    stopping: tuple[str, ...] = ()
+
+    @property
+    def release_advice(self) -> str:
+        """The advice for a caller that finds the lock held."""
+        command = f"ovnswap lock release --run-id {self.run_id}"
+        if self.stopping:
+            return f"wait for that reboot, or if it was cancelled: {command}"
+        return f"wait for that run, or if it has died: {command}"
 
     @property
     def is_valid(self) -> bool:
@@ -70,6 +84,11 @@ class LeaseHolder:
 
     def describe(self) -> str:
         """Return a human-readable description of the user, host, run, current step and expiry state."""
+        if self.stopping:
+            return (
+                f"{self.user} on {self.host}, run {self.run_id}, for the stop of {', '.join(self.stopping)}, "
+                f"since {self.acquired_at}; expires in {self.ttl - self.seconds_since_renewal:.0f} s"
+            )
         state = (
             f"renewed {max(0.0, self.seconds_since_renewal):.0f} s ago"
             if self.is_valid
@@ -153,6 +172,7 @@ class LeaseLock:
         """The cluster's recent runs, which are stored with every write of the Lease."""
         self.stop_requested_by = ""
         """The user who requested a stop at the next safe point, or "" if there is no request."""
+        self._duration = TTL
         self._step = ""
         self._acquired_at = ""
         self._loss_reason: str | None = None
@@ -192,13 +212,13 @@ class LeaseLock:
             item = self._api.find("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
             holder = _parse_holder(item, self._api)
             # If this run is the holder, an earlier attempt succeeded but its response was lost.
-            is_own_lease = sent and holder is not None and holder.run_id == self.run_id
+            is_own_lease = holder is not None and ((sent and holder.run_id == self.run_id) or self._can_share(holder))
             previous = previous if is_own_lease else holder
             if (
                 previous
                 and not is_own_lease
                 and not _has_exited(previous)
-                and ((previous.is_valid and not outwait_holder) or self._is_renewed(previous))
+                and (previous.stopping or (previous.is_valid and not outwait_holder) or self._is_renewed(previous))
             ):
                 # The holder still renews the Lease. If it looks expired, the cause is clock skew, so do not describe it
                 # as expired in the error.
@@ -206,7 +226,7 @@ class LeaseLock:
                 raise Locked(
                     f"the cluster is locked by {previous.describe()}",
                     why="concurrent runs can cause quorum loss",
-                    todo=f"wait for that run, or if it has died: ovnswap lock release --run-id {previous.run_id}",
+                    todo=previous.release_advice,
                 )
             self.runs = _parse_runs(item)
             try:
@@ -220,6 +240,19 @@ class LeaseLock:
             threading.Thread(target=self._renew_periodically, name="lease", daemon=True).start()
             return previous
         raise Locked("failed to acquire the lock", why="other runs are competing for it", todo="try again")
+
+    def _can_share(self, holder: LeaseHolder) -> bool:
+        """Return whether this lock may be acquired while ``holder`` has it. Only reservations can be shared."""
+        return False
+
+    def _should_clear(self, item: Object) -> bool:
+        """Return whether :meth:`release` frees the Lease ``item``, which this run holds."""
+        return True
+
+    def _describe_holder(self, item: Object | None) -> Mapping[str, str]:
+        """Return the annotations that identify this run, without their prefix. ``item`` is the current Lease."""
+        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": current_user()}
+        return facts | {"pids": _pid_namespace(), "step": self.current_step}
 
     def _is_renewed(self, holder: LeaseHolder) -> bool:
         """Return whether the Lease is still being renewed. This waits up to one lease duration."""
@@ -242,11 +275,8 @@ class LeaseLock:
         """
         # Count the Lease's validity from before the request, because this machine may be suspended while it waits.
         started = _monotonic_time()
-        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": current_user()}
-        annotations = {
-            _ANNOTATION_PREFIX + key: value
-            for key, value in (facts | {"pids": _pid_namespace(), "step": self.current_step}).items()
-        }
+        facts = self._describe_holder(item)
+        annotations = {_ANNOTATION_PREFIX + key: value for key, value in facts.items()}
         if self.runs:
             own_key = self.run_id, run_record.RUNNING
             runs = (
@@ -256,7 +286,7 @@ class LeaseLock:
             annotations[_RUNS_ANNOTATION] = run_record.dump(runs)
         spec = {
             "holderIdentity": f"{facts['who']}@{facts['host']}/{self.run_id}",
-            "leaseDurationSeconds": TTL,
+            "leaseDurationSeconds": self._duration,
             "acquireTime": self._acquired_at,
             "renewTime": _format_microtime(self._api.server_now()),
             "leaseTransitions": _lease_transitions(item) + taken_over,
@@ -325,7 +355,8 @@ class LeaseLock:
         self._wake.set()
         with self._renew_lock, suppress(ApiRequestError):
             item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
-            if (holder := _parse_holder(item, self._api)) is not None and holder.run_id == self.run_id:
+            holder = _parse_holder(item, self._api)
+            if holder is not None and holder.run_id == self.run_id and self._should_clear(item):
                 _clear_holder(self._api, self._namespace, item)
 
 
@@ -365,8 +396,8 @@ def _parse_holder(item: Object | None, api: ApiServerClient) -> LeaseHolder | No
         return None
     annotations = _annotations(item)
     renewed = parse_timestamp(spec.get("renewTime")) or 0.0
-    pid = annotations.get("pid", "0")
-    return LeaseHolder(
+    pid, boot_ids = annotations.get("pid", "0"), _parse_boot_ids(annotations.get(_STOPPING, ""))
+    holder = LeaseHolder(
         run_id=annotations.get("run-id", spec["holderIdentity"]),
         user=annotations.get("who", spec["holderIdentity"]),
         host=annotations.get("host", "an unknown host"),
@@ -378,7 +409,29 @@ def _parse_holder(item: Object | None, api: ApiServerClient) -> LeaseHolder | No
         seconds_since_renewal=api.server_now().timestamp() - renewed,
         ttl=int(spec.get("leaseDurationSeconds") or TTL),
         pid_namespace=annotations.get("pids", ""),
+        stopping=tuple(sorted(boot_ids)),
     )
+    # A reservation that has ended is not a stale lock to take over, because its holder never renews or releases it.
+    if boot_ids and (not holder.is_valid or all(_has_rebooted(api, *pair) for pair in boot_ids.items())):
+        return None
+    return holder
+
+
+def _parse_boot_ids(text: str) -> dict[str, str]:
+    with suppress(ValueError, AttributeError):  # The annotation may have been edited manually.
+        return {node: str(boot_id) for node, boot_id in json.loads(text).items()}
+    return {}
+
+
+def _read_boot_id(api: ApiServerClient, node: str) -> str | None:
+    """Return the boot ID that the node's kubelet reports, "" if it reports none, or None if the Node is deleted."""
+    item = api.find("core", "read_node", node)
+    return None if item is None else str(item.get("status", {}).get("nodeInfo", {}).get("bootID", ""))
+
+
+def _has_rebooted(api: ApiServerClient, node: str, boot_id: str) -> bool:
+    """Check whether the node has booted since it reported ``boot_id``. A deleted Node may still be running."""
+    return _read_boot_id(api, node) not in (boot_id, "", None)
 
 
 def _annotations(item: Object) -> dict[str, str]:

@@ -1,0 +1,121 @@
+"""Check and prepare the stop of nodes through an executor. The checks themselves are in :mod:`._stop_checks`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from harness.cluster import DATABASES, ClusterView, Node
+from harness.cluster.file_check import with_file_damage
+from harness.cluster.preflight import OK, WARN, Check
+from harness.executor import Executor, WaitTimeout, file_damage
+from harness.procedures._stop_checks import check_stop, is_allowed, resolve_nodes, select_members
+from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
+from harness.util.phrases import join_names
+
+LEADERSHIP = "LEADERSHIP"
+"""The ID of the check that reports the leadership transfers."""
+
+POLL_INTERVAL = 5.0
+"""The time between two checks while waiting for a stop to be allowed, in seconds."""
+
+SETTLE_TIMEOUT = 30.0
+"""The time that the servers get to follow the new leaders after the transfers, in seconds."""
+
+FileCheck = Callable[[ClusterView], ClusterView]
+"""A function that checks the members' files, and returns a new view that includes the results."""
+
+
+def check_live_stop(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+    """Return the checks for stopping the nodes ``names``. This changes nothing.
+
+    Servers need some time to notice a broken connection, so a yes must hold again after :func:`observation_seconds`.
+    """
+    view = executor.view()
+    nodes = resolve_nodes(view, names)
+    checks = check_stop(view, nodes)
+    if not is_allowed(checks) or not select_members(view, nodes):
+        return checks
+    executor.sleep(observation_seconds(view))
+    return check_stop_once(executor, names, verify_files)
+
+
+def observation_seconds(view: ClusterView) -> float:
+    """Return the time within which the servers notice that a connection between two of them has failed.
+
+    Followers exchange only inactivity probes. A probe is sent after one interval without traffic, and fails after a
+    second one. The interval is the election timer plus one second (ovsdb/raft.c).
+    """
+    timers = [status.election_timer for database in DATABASES for _, status in view.statuses(database)]
+    return 2 * (max(timers, default=0) / 1000 + 1) + 1
+
+
+def check_stop_once(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+    """Return the checks for stopping the nodes ``names``, from the cluster's current state alone.
+
+    Reading the database files is expensive, so ``verify_files`` runs only if every other check has passed. By default,
+    it is the executor's own file check.
+    """
+    view = executor.view()
+    nodes = resolve_nodes(view, names)
+    checks = check_stop(view, nodes)
+    if not is_allowed(checks) or not select_members(view, nodes):
+        return checks
+    view = verify_files(view) if verify_files is not None else _with_file_checks(executor, view)
+    return check_stop(view, nodes)
+
+
+def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
+    reports = []
+    for report in view.reports:
+        damage = file_damage(executor, report.database, report.node) if report.status is not None else ""
+        reports.append(with_file_damage(report, damage) if damage else report)
+    return replace(view, reports=tuple(reports))
+
+
+def request_transfers(executor: Executor, nodes: Sequence[Node]) -> bool:
+    """Ask each leader on ``nodes`` to transfer leadership. Return whether both leaders were already elsewhere."""
+    view = executor.view()
+    leaders = find_leader_hosts(view)
+    stopping = {node.address for node in nodes}
+    for database, host in leaders.items():
+        if host in stopping:
+            request_transfer(executor, view, database)
+    return len(leaders) == len(DATABASES) and stopping.isdisjoint(leaders.values())
+
+
+def prepare_stop(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+    """Move both leaderships off the nodes ``names`` if they may stop, and return the checks of the resulting state.
+
+    Call :func:`check_live_stop` first. OVSDB chooses the new leader, so a transfer may have to be repeated. A leader
+    that stays is only a warning, because its stop costs one election.
+    """
+    checks = check_stop_once(executor, names, verify_files)
+    view = executor.view()
+    members = select_members(view, resolve_nodes(view, names))
+    if not is_allowed(checks) or not members:
+        return checks
+    with suppress(WaitTimeout):
+        executor.wait(lambda: request_transfers(executor, members), TRANSFER_TIMEOUT, "the leadership transfers")
+    with suppress(WaitTimeout):
+        executor.wait(lambda: has_settled(executor.view(), members), SETTLE_TIMEOUT, "the new leaders")
+    return [*check_stop_once(executor, names, verify_files), check_leaders(executor.view(), members)]
+
+
+def has_settled(view: ClusterView, members: Sequence[Node]) -> bool:
+    """Check that the servers follow the new leaders, and that the labels which the Services select have moved."""
+    checks = check_stop(view, members)
+    return is_allowed(checks) and all(check.id != "leader-label" for check in checks)
+
+
+def check_leaders(view: ClusterView, members: Sequence[Node]) -> Check:
+    """Report whether a leader is still on one of ``members``."""
+    stopping = {node.address for node in members}
+    leaders = find_leader_hosts(view)
+    remaining = [str(database) for database, host in leaders.items() if host in stopping]
+    if remaining:
+        seen = f"failed to move the leadership of {join_names(remaining)}"
+        return Check(LEADERSHIP, WARN, seen, "writes will pause for one election when the node stops")
+    seen = join_names(f"{database} is led by {view.name_at(host)}" for database, host in leaders.items())
+    return Check(LEADERSHIP, OK, seen or "neither database has a leader")

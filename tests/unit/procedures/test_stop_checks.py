@@ -1,0 +1,134 @@
+"""Tests for the decision whether nodes may go down, on the simulator and on input files."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import closing
+
+import pytest
+
+from harness import executors
+from harness.cluster import CENTRAL
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.errors import BadInput, ExitCode
+from harness.procedures._node_stop import check_live_stop
+from tests.support.cli import TEXT, error_of, ovnswap
+from tests.support.collect.fake_kubectl import create_fake_kubectl
+from tests.support.maintenance.truth import compare
+
+A, B, C, D, E = ClusterSpec(members=5).node_names()
+
+
+@pytest.fixture
+def create_lab():
+    labs = []
+
+    def create(members: int = 3):
+        labs.append(executors.create("sim", ClusterSpec(members=members, spares=1, versions=TODAY)))
+        return labs[-1]
+
+    yield create
+    for lab in labs:
+        lab.close()
+
+
+def refusals(lab, *names: str) -> set[str]:
+    return {check.id for check in check_live_stop(lab, names) if check.verdict == "refused"}
+
+
+@pytest.mark.parametrize(("members", "stopping"), [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2)])
+def test_healthy_cluster_may_stop_minority(create_lab, members: int, stopping: int) -> None:
+    lab = create_lab(members)
+    names = lab.spec.node_names()
+    assert refusals(lab, names[-1], *names[:stopping]) == set()
+    assert refusals(lab, *names[: stopping + 1]) == {"Q-STOP"}
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [Fault(FaultKind.SB_CUT, (C,)), Fault(FaultKind.ONE_WAY, (C,)), Fault(FaultKind.BRIDGE, (B, C))],
+    ids=str,
+)
+def test_stop_is_refused_right_after_network_fault(create_lab, fault: Fault) -> None:
+    lab = create_lab()
+    lab.inject(fault)
+    assert "Q-STOP" in refusals(lab, A)
+
+
+def test_partitioned_member_may_stop(create_lab) -> None:
+    lab = create_lab()
+    lab.inject(Fault(FaultKind.NB_CUT, (C,)))
+    assert refusals(lab, C) == set()
+
+
+def test_five_members_may_stop_one_while_another_is_down(create_lab) -> None:
+    lab = create_lab(5)
+    lab.inject(Fault(FaultKind.NODE_DOWN, (E,)))
+    lab.sleep(90)
+    assert refusals(lab, B) == set()
+    assert refusals(lab, B, C) == {"Q-STOP"}
+    assert "RESTART" in refusals(lab, E), "its files cannot be verified"
+
+
+def test_node_without_member_may_stop_during_outage(create_lab) -> None:
+    lab = create_lab()
+    lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
+    lab.sleep(90)
+    assert refusals(lab, lab.spec.node_names()[-1]) == set()
+    assert "Q-STOP" in refusals(lab, A)
+
+
+@pytest.mark.parametrize("problem", ["damaged file", "label", "address", "rollout"])
+def test_stop_is_refused_if_member_might_not_return(create_lab, problem: str) -> None:
+    lab = create_lab()
+    if problem == "damaged file":
+        lab.inject(Fault(FaultKind.NB_DAMAGED, (B,)))
+    elif problem == "label":
+        lab.label_node(B, lab.spec.label[0], None)
+    else:
+        lab.pause(CENTRAL)
+    if problem == "address":
+        lab.set_env("Deployment", CENTRAL, "NODE_IPS", f"{lab.spec.address(A)},{lab.spec.address(C)}")
+    assert ("ROLLOUT" if problem == "rollout" else "RESTART") in refusals(lab, B)
+
+
+@pytest.mark.slow
+def test_check_stop_reads_collected_file(tmp_path) -> None:
+    with closing(executors.create("sim", ClusterSpec(versions=TODAY))) as lab:
+        text = create_fake_kubectl(lab, tmp_path).collect().stdout
+    (path := tmp_path / "cluster.txt").write_text(text)
+    assert ovnswap("check", "stop", A, str(path)).exit_code == ExitCode.OK
+    assert ovnswap("check", "stop", A, B, str(path)).exit_code == ExitCode.REFUSED
+    assert error_of(ovnswap("check", "stop", A, str(path), "--wait", "1m"), BadInput)
+    assert error_of(ovnswap("apply", "stop", A, str(path)), BadInput)
+    path.write_text(re.sub(r"20\d\d(?=-\d\d-\d\d)", "2021", text))
+    assert ovnswap("check", "stop", A, str(path)).exit_code == ExitCode.REFUSED, "the file is too old"
+
+
+def test_check_stop_refuses_pasted_output_without_file_checks() -> None:
+    assert ovnswap("check", "stop", A, *TEXT).exit_code == ExitCode.REFUSED
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("check", "stop", A),
+        ("apply", "stop", A),
+        ("check", "stop", "cluster.txt"),
+        ("check", "stop", A, "--backend", "sim", "--wait", "soon"),
+        ("apply", "stop", A, "--backend", "sim", "--hold", "5s"),
+    ],
+)
+def test_stop_rejects_bad_arguments(arguments) -> None:
+    assert ovnswap(*arguments).exit_code == ExitCode.USAGE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", range(20 if os.environ.get("OVN_SAMPLE") == "all" else 1))
+def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int) -> None:
+    results = [compare(seed) for seed in range(100 * batch, 100 * batch + 100)]
+    assert [result for result in results if result.is_allowed and result.harm] == []
+    assert sum(result.is_allowed for result in results) >= 15
+    assert sum(bool(result.harm) for result in results) >= 15
