@@ -32,7 +32,7 @@ from harness.cluster.kube_objects import rollout_status
 
 _VALUE_OPTIONS = (
     *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),
-    *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets"),
+    *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets", "pod-selector"),
 )
 _FLAG_OPTIONS = ("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data")
 PATCH_CONTENT_TYPES = {"json": JSON_PATCH, "merge": MERGE_PATCH_TYPE, "strategic": STRATEGIC_MERGE_PATCH_TYPE}
@@ -372,13 +372,13 @@ class InProcessKubectl:
     async def _drain(self, args: KubectlArguments) -> KubectlResult:
         """Cordon a node and delete its pods, except for DaemonSet pods (kubectl, pkg/drain)."""
         self._fall_back_if()
-        args.allow_only("ignore-daemonsets", "delete-emptydir-data", "force", "timeout", "grace-period")
+        args.allow_only("ignore-daemonsets", "delete-emptydir-data", "force", "timeout", "grace-period", "pod-selector")
         if "ignore-daemonsets" not in args.options:
             raise NeedsRealKubectl
         await self._cordon(KubectlArguments(["cordon", *args.names[1:]], {}))
-        pods = self._list_objects(
-            RequestTarget(resources.PODS, ""), {"fieldSelector": f"spec.nodeName={args.names[1]}"}
-        )
+        selectors = {"fieldSelector": f"spec.nodeName={args.names[1]}"}
+        selectors["labelSelector"] = args.options.get("pod-selector", "")
+        pods = self._list_objects(RequestTarget(resources.PODS, ""), selectors)
         evictable = (pod["metadata"] for pod in pods if "DaemonSet" not in str(pod["metadata"].get("ownerReferences")))
         return await self._delete_targets(
             [RequestTarget(resources.PODS, meta["namespace"], meta["name"]) for meta in evictable], args

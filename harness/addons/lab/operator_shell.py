@@ -16,6 +16,7 @@ from typing import Any
 from fake_kube.api_errors import Refusal
 from harness.addons.cmdline import kubectl_options as kubectl
 from harness.addons.cmdline.normalize import split_by_target
+from harness.addons.lab._ovnswap_program import run_ovnswap
 from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
@@ -70,7 +71,7 @@ class OperatorShell(ShellHooks):
         for name, text in texts.items():
             self._files.write(f"{HOME}/{name}", text.encode())
         self.clients: dict[str, ShellProgram] = {"kubectl": self._kubectl, "ssh": self._ssh, "timeout": self._timeout}
-        self.clients |= {"helm": self._script, "kubectl-ko": self._plugin}
+        self.clients |= {"helm": self._script, "kubectl-ko": self._plugin, "ovnswap": self._ovnswap}
         programs = standard_programs(self.clock.sleep, "lab", lambda: self.clock.stamp(self.cluster.kube.now()))
         self.shell = Shell(
             programs | self.clients, ProcessFiles(self._files), {"HOME": "/root"}, _raise_unsupported, watcher=self
@@ -142,6 +143,12 @@ class OperatorShell(ShellHooks):
         """Run ``kubectl-ko`` like ``kubectl ko``, so that its changes are attributed to the line that calls it."""
         return await self._kubectl(replace(call, name="kubectl", words=["ko", *call.words]))
 
+    async def _ovnswap(self, call: ProgramCall) -> int:
+        self._record_command(call, ["ovnswap", *call.words])
+        code, output = await run_ovnswap(self.changes, call.words)
+        call.write(output)
+        return code
+
     async def _timeout(self, call: ProgramCall) -> int:
         match = re.fullmatch(r"(\d+)([smh]?)", call.words[0])
         if match is None:
@@ -158,6 +165,8 @@ class OperatorShell(ShellHooks):
             self.clock.until = before
 
     async def _kubectl(self, call: ProgramCall) -> int:
+        if call.words[:1] == ["ovnswap"]:
+            return await self._ovnswap(replace(call, words=call.words[1:]))
         parsed = [*kubectl.parse_kubectl_arguments(call.words)]
         names = [part for part in parsed if isinstance(part, str)]
         options = {part.name: part for part in parsed if not isinstance(part, str)}

@@ -222,6 +222,7 @@ def _prepare_mounts(folder: Path) -> list[str]:
     texts |= dict.fromkeys(("cp", "install", "ls", "mv", "ovsdb-tool", "rm"), read_bundled_file("typed_here"))
     texts |= dict.fromkeys(("lacking", *EXTERNAL_PROGRAMS), read_bundled_file("lacking"))
     texts |= dict.fromkeys(filter(shutil.which, WRAPPER_PROGRAMS), read_bundled_file("runs_another"))
+    texts["ovnswap"] = '#!/bin/bash\nexec kubectl ovnswap "$@"\n'
     texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # Only bash reports line numbers and missing commands.
     install_programs(texts, programs)
     kubectl = os.path.realpath(shutil.which("kubectl") or "/usr/bin/kubectl")

@@ -26,6 +26,7 @@ from fake_kube import api_errors as answers
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
+from harness.addons.lab._ovnswap_program import run_ovnswap
 from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import TICK_SECONDS, LabClock
@@ -49,6 +50,7 @@ from harness.addons.lab.server.event_loop import guarded_loop
 from harness.addons.lab.server.exec_spdy import SpdySocket
 from harness.addons.lab.server.exec_websocket import PROTOCOLS, ExecChannels, run_interactive_shell
 from harness.addons.lab.server.rbac import AccessControl, RequestAttributes, User
+from harness.addons.lab.shell.interpreter import Unknown
 from harness.addons.lab.state_dirs import HOST
 from harness.errors import OvnswapError
 
@@ -215,6 +217,8 @@ class ApiServer(ChangeLog):
         The first line holds the exit code and the lengths of stdout, stderr and the delayed output. The three outputs
         follow.
         """
+        if args[:1] == ["ovnswap"]:
+            return await self._run_ovnswap(args[1:])
         if self._restricted:  # The in-process kubectl does not enforce RBAC.
             return b"real\n"
         if targets_absent_application(self.cluster.kube, args):
@@ -233,6 +237,15 @@ class ApiServer(ChangeLog):
             return b"real\n"
         outputs = result.out, result.err, result.later
         return f"{result.code} {' '.join(str(len(output)) for output in outputs)}\n".encode() + b"".join(outputs)
+
+    async def _run_ovnswap(self, args: list[str]) -> bytes:
+        """Run the lab's ovnswap program, and encode its result like :meth:`_run_kubectl`."""
+        try:
+            code, text = await run_ovnswap(self, args)
+        except Unknown as unknown:
+            self._containers.record_unsupported(str(unknown))
+            code, text = 127, f"{unknown}\n"
+        return f"{int(code)} {len(text.encode())} 0 0\n{text}".encode()
 
     def token_for(self, namespace: str, name: str) -> str:
         """Return a token that has only the permissions of the ServiceAccount ``name``.

@@ -15,6 +15,8 @@ from pathlib import Path
 SPEED = float(os.environ.get("OVNSWAP_LAB_SPEED", "0"))
 UNITS = {"": 1, "ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 LONG_TIMEOUT = "3600s"
+REBOOT = re.compile(r"(sudo )?(systemctl )?reboot")
+"""A command of Ansible's raw module that must run on the node itself."""
 
 
 def alarm(word: str, seconds: float) -> socket.socket:
@@ -122,7 +124,7 @@ def ssh() -> None:
     args += [] if args[1:] or SPEED else ["sh"]  # Without a command, read a script from standard input.
     program, node = os.environ["OVNSWAP_LAB_KUBECTL"] if SPEED else "kubectl", args[0].rpartition("@")[2]
     on_nodes = [program, "exec", "-n", "ovnswap-nodes"]
-    if "ANSIBLE_INVENTORY" in os.environ:
+    if "ANSIBLE_INVENTORY" in os.environ and not REBOOT.fullmatch(" ".join(args[1:])):
         sys.exit(by_ansible([*on_nodes, node, "--"], " ".join(args[1:])))
     reads = ["-i"] if SPEED or not os.path.samestat(os.fstat(0), os.stat(os.devnull)) else []
     shell = [*reads, node, "--", "sh", "-c", " ".join(args[1:])] if args[1:] else ["-it", node, "--", "bash"]

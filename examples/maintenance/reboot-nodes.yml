@@ -1,0 +1,41 @@
+# Reboot nodes one after another, without costing ovn-central its quorum. The inventory's host names must be the names
+# of the Nodes. ovnswap runs on the control node, and reads the cluster from its environment:
+#
+#   export OVNSWAP_BACKEND=kube OVNSWAP_CONTEXT=prod OVNSWAP_ALLOW_CLUSTER=UID
+#   ansible-playbook -i inventory reboot-nodes.yml
+- name: Reboot the control plane
+  hosts: control_plane
+  serial: 1
+  any_errors_fatal: true
+  gather_facts: false
+  vars:
+    kubectl: [kubectl, --context, "{{ lookup('env', 'OVNSWAP_CONTEXT') }}"]
+    read_boot_id: "{{ kubectl + ['get', 'node', inventory_hostname, '-o', 'jsonpath={.status.nodeInfo.bootID}'] }}"
+  tasks:
+    - name: Read the boot ID
+      ansible.builtin.command:
+        argv: "{{ read_boot_id }}"
+      delegate_to: localhost
+      changed_when: false
+      register: before
+
+    - name: Wait until ovn-central allows the stop, and move its leaders away
+      ansible.builtin.command:
+        argv: [ovnswap, apply, stop, "{{ inventory_hostname }}", --wait, 15m]
+      delegate_to: localhost
+
+    # ansible.builtin.reboot can replace the two tasks about the boot ID and this one, but the gate cannot run it.
+    - name: Reboot
+      ansible.builtin.raw: sudo reboot
+      failed_when: false # The connection may close before the reply arrives.
+      ignore_unreachable: true
+
+    - name: Wait for the new boot ID
+      ansible.builtin.command:
+        argv: "{{ read_boot_id }}"
+      delegate_to: localhost
+      changed_when: false
+      register: after
+      until: after.rc == 0 and after.stdout != before.stdout
+      retries: 30
+      delay: 30

@@ -1,0 +1,112 @@
+"""Tests that run maintenance scripts, including the shipped examples, against a lab."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from harness.addons.runbooks.execution import script_run
+from harness.cluster import DATABASES
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.rehearsal.case import PlannedFault, Position
+from tests.support.cli import ovnswap
+from tests.support.gate_programs import in_a_sandbox
+from tests.support.lab.session import start_lab
+from tests.support.paths import ROOT
+
+EXAMPLES = ROOT / "examples" / "maintenance"
+SPEC = ClusterSpec(members=3, versions=TODAY)
+NODES = SPEC.node_names()
+SLOW_START = (PlannedFault(0, Position.BEFORE, "slow-start", NODES[0]),)
+LOOP = f"""#!/bin/sh
+set -e
+for node in {" ".join(NODES)}; do
+  CHECK
+  ssh $node sudo reboot || true
+  sleep 60
+  kubectl wait --for=condition=Ready node/$node --timeout=600s
+done
+"""
+pytestmark = pytest.mark.slow
+
+
+def write_loop(tmp_path, check: str):
+    (path := tmp_path / "reboot.sh").write_text(LOOP.replace("CHECK", check))
+    return path
+
+
+@pytest.mark.parametrize(
+    "check", [":", "ovnswap check stop $node --backend kube --wait 10m", "kubectl ovnswap apply stop $node --wait=10m"]
+)
+def test_script_keeps_quorum_under_slow_start_only_with_check(tmp_path, check: str) -> None:
+    run = script_run.run_script(write_loop(tmp_path, check), SPEC, SLOW_START)
+    assert run.way == script_run.INTERPRETED
+    assert (run.code, run.has_lost_quorum, run.refused) == (0, check == ":", ())
+
+
+def test_gate_and_lint_pass_script_that_calls_check_stop(tmp_path) -> None:
+    path = str(write_loop(tmp_path, "ovnswap check stop $node --backend kube --wait 10m"))
+    result = ovnswap("gate", path, "--members", "3", "--runs", "6", "--jobs", "1", "--replays", "0")
+    assert result.exit_code == 0, result.output
+    result = ovnswap("lint", path)
+    assert result.exit_code == 0, result.output
+
+
+def test_gate_does_not_pass_script_with_other_ovnswap_command(tmp_path) -> None:
+    path = str(write_loop(tmp_path, "ovnswap apply repair $node --backend kube"))
+    assert ovnswap("gate", path, "--members", "3", "--runs", "1", "--jobs", "1", "--replays", "0").exit_code != 0
+
+
+def assert_rebooted_without_election(run) -> None:
+    assert (run.code, run.failures, run.refused) == (0, (), ()), run.output
+    assert sum("reboot" in change.typed for change in run.changes) == len(NODES)
+    assert run.judged.history.longest_stall(DATABASES[0]) < 5
+
+
+@pytest.mark.parametrize("way", [script_run.INTERPRETED, pytest.param(script_run.SANDBOX, marks=in_a_sandbox)])
+def test_example_script_reboots_all_members(way: str) -> None:
+    assert_rebooted_without_election(
+        script_run.run_script(EXAMPLES / "reboot-nodes.sh", SPEC, arguments=NODES, way=way)
+    )
+
+
+@in_a_sandbox
+@pytest.mark.needs_libraries
+def test_example_playbook_reboots_all_members() -> None:
+    assert shutil.which("ansible-playbook"), "Ansible is not installed"
+    assert_rebooted_without_election(script_run.run_script(EXAMPLES / "reboot-nodes.yml", SPEC))
+
+
+@pytest.mark.needs_system
+def test_kured_hook_reboots_only_one_member_at_a_time(tmp_path) -> None:
+    """Call the hooks as kured does, with the real ovnswap and an API server. Only systemctl is replaced."""
+    programs = {
+        "systemctl": f'echo "$KURED_NODE_ID $1" >>{tmp_path}/calls',
+        "ovnswap": f'exec {sys.executable} -m harness "$@"',
+    }
+    for name, command in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{command}\n")
+        (tmp_path / name).chmod(0o755)
+    with start_lab(tmp_path, SPEC, speed=1.0) as lab:
+        environment = {
+            "PATH": f"{tmp_path}:/usr/bin:/bin",
+            "PYTHONPATH": str(ROOT),
+            "KUBECONFIG": str(lab.kubeconfig),
+            "OVNSWAP_CONTEXT": "ovnswap-lab",
+            "OVNSWAP_ALLOW_CLUSTER": lab.server.cluster_uid(),
+            "REBOOT_SENTINEL": str(tmp_path / "reboot-required"),
+        }
+
+        def call(hook: str, node: str) -> int:
+            command = ["sh", str(EXAMPLES / "kured-hook.sh"), hook]
+            return subprocess.run(command, env={**environment, "KURED_NODE_ID": node}, check=False).returncode
+
+        assert call("required", NODES[0]) == 1
+        (tmp_path / "reboot-required").touch()
+        assert call("required", NODES[0]) == 0
+        assert call("reboot", NODES[0]) == 0
+        assert call("required", NODES[1]) == 3
+    assert (tmp_path / "calls").read_text() == f"{NODES[0]} reboot\n"
