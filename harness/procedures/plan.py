@@ -27,6 +27,7 @@ from harness.procedures.steps import (
     Step,
     StopCentral,
 )
+from harness.procedures.steps._arguments import InvalidStepArgument
 from harness.procedures.steps.base import from_dict
 from harness.procedures.steps.clients import is_on_ready_node
 
@@ -70,6 +71,15 @@ class Target:
         return "" if self.node == self.address else "does not exist in this cluster"
 
 
+def _check_target(name: str, value: object, finder: str) -> None:
+    """Raise :class:`InvalidStepArgument` unless ``value`` is None or has the attributes of a :class:`Target`."""
+    if value is not None and not (hasattr(value, "node") and hasattr(value, "address")):
+        raise InvalidStepArgument(
+            f"Plan: invalid {name}: expected a Target or None, got {type(value).__name__}",
+            f"from harness.procedures.planning import lookup, then pass lookup.to_target(lookup.{finder}(view, name))",
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class Plan:
     """The steps that perform the operation ``verb`` (such as remove or add) with the named ``procedure``.
@@ -99,6 +109,8 @@ class Plan:
     """The component versions of the lab that the plan was created for, if it was not created for a real cluster."""
 
     def __post_init__(self) -> None:
+        _check_target("old", self.old, "find_old_node")
+        _check_target("new", self.new, "find_node")
         if isinstance(self.steps, tuple | list):  # Do not consume a generator that a user's procedure has passed.
             object.__setattr__(self, "steps", complete_roll_steps(self.steps, self.old, self.new))
 

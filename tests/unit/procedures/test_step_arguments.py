@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, NodeFiles, RolloutStatus
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus
 from harness.cluster.backup_file import BackupFile
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
@@ -256,3 +256,11 @@ def test_run_uses_every_argument_that_changes_commands(cls, monkeypatch):
             unused.append(field.name)
 
     assert unused == []
+
+
+@pytest.mark.parametrize("target", ["cp4", ("cp4", "10.0.0.4"), Node("cp4", "10.0.0.4")], ids=["name", "pair", "node"])
+def test_plan_rejects_target_of_another_type(target: object) -> None:
+    with pytest.raises(ValueError, match=r"lookup\.find_node"):
+        Plan("", "add", None, target, ())
+    with pytest.raises(ValueError, match=r"lookup\.find_old_node"):
+        Plan("", "remove", target, None, ())
