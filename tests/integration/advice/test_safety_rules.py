@@ -1,0 +1,94 @@
+"""Violate each safety rule on each route to production. The route must stop before the harmful action."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.procedures import safety_rules as rules
+from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.runner import Runner
+from harness.tape import Tape
+from tests.support.operations.operators import Operators
+from tests.support.safety_rules.disturbances import DISTURBANCES, Disturbance
+from tests.support.safety_rules.routes import OPERATORS, Task, run_runbook
+from tests.support.truth.lab import Lab
+from tests.support.truth.two_clusters import create_other_lab, read_uid
+
+STOP_TIMEOUT, FINISH_TIMEOUT = 50.0, 300.0
+"""The simulated seconds that the operator waits for a step that must stop, and for a step that must finish."""
+
+
+def create_task(disturbance: Disturbance, directory: Path) -> Task:
+    """Create the plan, and run it up to the step that is to be disturbed."""
+    lab = Lab(disturbance.spec, Tape(seed=11))
+    lab.sleep(30.0)
+    if disturbance.prepare is not None:
+        disturbance.prepare(lab)
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", *disturbance.request), view, lab.files)
+    assert not plan.refusals
+    plan = replace(plan, bound=ClusterFingerprint.from_view(view, read_uid(lab)))
+    numbers = [number for number, step in enumerate(plan.steps, 1) if type(step) is disturbance.step]
+    first = numbers[disturbance.occurrence]
+    if disturbance.rule is rules.SAME_CLUSTER:
+        lab = create_other_lab()
+    elif not disturbance.skips_earlier_steps:
+        Runner(lab, replace(plan, steps=plan.steps[: first - 1])).run()
+    timeout = FINISH_TIMEOUT if disturbance.must_finish else STOP_TIMEOUT
+    return Task(lab, plan, view, range(first, first + disturbance.length), timeout, directory)
+
+
+def run_saved_plan(task: Task, route: Route, monkeypatch: pytest.MonkeyPatch) -> bool:
+    """Run the command itself, because it compares the clusters before it reaches the first step."""
+    path = task.directory / "plan.json"
+    path.write_text(json.dumps(task.plan.as_dict()))
+    options = ("--yes", "--no-write-probe") if route is Route.APPLY else ()
+    result = Operators(task.lab, task.directory, monkeypatch).type(route.value, str(path), *options, stdin="r\n" * 6)
+    assert task.plan.bound.uid in result.output
+    return result.exit_code == 0
+
+
+def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
+    assert {disturbance.rule for disturbance in DISTURBANCES} == set(RULES)
+    assert [str(item) for item in DISTURBANCES if not issubclass(item.step, item.rule.steps)] == []
+    assert set(RULES) == {value for value in vars(rules).values() if isinstance(value, rules.SafetyRule)}
+    assert set(OPERATORS) == set(Route)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("route", Route, ids=lambda route: route.name.lower())
+@pytest.mark.parametrize("disturbance", DISTURBANCES, ids=str)
+def test_route_prevents_harm_unless_rule_is_declared_unenforced(
+    disturbance: Disturbance, route: Route, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    task = create_task(disturbance, tmp_path)
+    is_harmed = disturbance.disturb(task.lab)
+    if disturbance.rule is rules.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
+        has_finished = run_saved_plan(task, route, monkeypatch)
+    else:
+        has_finished = OPERATORS[route](task)
+    task.lab.sleep(5.0)  # Let the controllers react to the last command.
+    assert is_harmed() == isinstance(disturbance.rule.get_enforcement(route), NotEnforced)
+    assert has_finished or not disturbance.must_finish
+
+
+_IN_OWN_COMMANDS = (rules.SAME_CLUSTER, rules.ONE_POD, rules.LEADER_MOVED, rules.SCALE_IN_SURPLUS)
+"""The rules that have no separate code block in a step of a runbook."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("disturbance", [item for item in DISTURBANCES if item.rule not in _IN_OWN_COMMANDS], ids=str)
+def test_disturbance_causes_harm_if_runbook_lacks_check(disturbance: Disturbance, tmp_path: Path) -> None:
+    """This proves that the other test does not pass merely because a disturbance is harmless."""
+    task = create_task(disturbance, tmp_path)
+    is_harmed = disturbance.disturb(task.lab)
+    rule = rules.OTHERS_HEALTHY if disturbance.rule is rules.NEW_NODE_FIRST else disturbance.rule
+    run_runbook(task, without_rule=rule.id)
+    task.lab.sleep(5.0)
+    assert is_harmed()

@@ -1,0 +1,341 @@
+"""Situations in which a step would violate a safety rule.
+
+Harm is detected from the simulator's own state, so the verdict shares no code with the checks under test.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from harness.cluster import CENTRAL, DATABASES, Database, Versions, rollout_order
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.procedures import safety_rules as rules
+from harness.procedures import steps
+from harness.procedures.plan import Plan
+from harness.procedures.safety_rules import SafetyRule
+from harness.runner import Runner
+from tests.support.truth.lab import Lab
+from tests.support.truth.two_clusters import create_other_lab
+
+NB, SB = DATABASES
+SPEC = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.13.15", "3.5"))
+WITHOUT_DELETION_COST = replace(SPEC, versions=Versions((1, 20), "v1.13.15", "3.5"))
+A, B, C, D = SPEC.node_names()
+REMOVE, REPLACE = ("remove", C), ("replace", C, D)
+SAMPLE_SECONDS = 0.25
+
+HarmCheck = Callable[[], bool]
+
+
+@dataclass(frozen=True)
+class Disturbance:
+    """An event that occurs just before a step of a plan that was created for the undisturbed cluster.
+
+    Attributes:
+        occurrence: The index of the step among the plan's steps of the type ``step``.
+        disturb: A function that disturbs the lab, and returns a check of whether the harmful action has occurred.
+        prepare: A function that changes the lab before the plan is created.
+        length: The number of steps to run, if the harmful action belongs to a later step.
+        must_finish: Whether a route can obey the rule and still finish the step.
+        skips_earlier_steps: Whether the operator starts at this step by mistake.
+    """
+
+    rule: SafetyRule
+    name: str
+    request: tuple[str, ...]
+    step: type[steps.Step]
+    disturb: Callable[[Lab], HarmCheck]
+    occurrence: int = 0
+    spec: ClusterSpec = SPEC
+    prepare: Callable[[Lab], None] | None = None
+    length: int = 1
+    must_finish: bool = False
+    skips_earlier_steps: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.rule.id}-{self.name}"
+
+
+# -- The simulator's state --
+
+
+def _find_pods(lab: Lab) -> dict[str, str]:
+    """Return the node of each ovn-central pod that is not being deleted."""
+    return {pod.name: pod.node for pod in lab.kube.pods_of(CENTRAL) if "deletionTimestamp" not in pod.item["metadata"]}
+
+
+def _find_leader(lab: Lab, database: Database) -> str:
+    return next((machine.name for machine, server in lab.machines.servers(database) if server.is_leader), "")
+
+
+def _read_deployment(lab: Lab) -> dict:
+    return lab.kube.store.get("Deployment", lab.spec.namespace, CENTRAL)["spec"]
+
+
+def _watch_pods(lab: Lab, *nodes: str, allowed: int = 0) -> HarmCheck:
+    """Return a check of whether more than ``allowed`` of the current pods on ``nodes`` have been deleted."""
+    names = {name for name, node in _find_pods(lab).items() if node in nodes}
+    return lambda: len(names - set(_find_pods(lab))) > allowed
+
+
+def _watch_members(lab: Lab) -> HarmCheck:
+    """Return a check of whether any nb server has recorded the removal of a member."""
+    members = set(lab.machines.require_machine(A).disks[NB].configuration())
+    return lambda: not members <= set(lab.machines.require_machine(A).disks[NB].configuration())
+
+
+def _sample_until(lab: Lab, has_happened: Callable[[], bool], is_harmful: Callable[[], bool]) -> HarmCheck:
+    """Return a check of whether ``is_harmful`` held at the last sample before an event. The event must occur."""
+    samples: list[bool] = []
+
+    def sample() -> None:
+        if not has_happened():
+            samples.append(is_harmful())
+            lab.kube.clock.call_later(SAMPLE_SECONDS, sample)
+
+    def check() -> bool:
+        assert has_happened()
+        return samples[-1]
+
+    sample()
+    return check
+
+
+# -- Changes to the lab --
+
+
+def _inject(lab: Lab, kind: FaultKind, node: str, seconds: float) -> None:
+    assert lab.inject(Fault(kind, (node,)))
+    lab.sleep(seconds)
+
+
+def _elect(lab: Lab, node: str, *databases: Database) -> None:
+    for database in databases:
+        for _ in range(40):
+            if (leader := _find_leader(lab, database)) == node:
+                break
+            lab.move_leadership(database, leader)
+            lab.sleep(1.0)
+        assert _find_leader(lab, database) == node
+
+
+def _set_node_ips(lab: Lab, *nodes: str) -> None:
+    lab.set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(map(lab.spec.address, nodes)))
+
+
+def _set_deletion_cost(lab: Lab, node: str, cost: int) -> None:
+    (name,) = (name for name, pod_node in _find_pods(lab).items() if pod_node == node)
+    lab.annotate_pod(name, rollout_order.DELETION_COST, str(cost))
+
+
+def _block_rollout(lab: Lab) -> None:
+    """Kick D and start a rollout without it. The rollout cannot schedule the replacement of D's pod."""
+    manual_steps = (
+        *(steps.Remove(database, lab.spec.address(D)) for database in DATABASES),
+        steps.Unlabel(D, lab.label[0]),
+        steps.AwaitNotReady(D),
+        steps.SetMinReadySeconds(CENTRAL, rollout_order.BRAKE),
+    )
+    Runner(lab, Plan("manual steps", "remove", None, None, manual_steps)).run()
+    _set_node_ips(lab, A, B, C)
+    lab.sleep(60.0)
+
+
+def _damage_nb_file(lab: Lab) -> None:
+    lab.inject(Fault(FaultKind.NB_DAMAGED, (C,)))
+    _inject(lab, FaultKind.CRASH, C, 90.0)
+
+
+def _kick_from_nb(lab: Lab) -> None:
+    steps.Remove(NB, lab.spec.address(C)).act(lab, lab.view())
+    lab.sleep(5.0)
+
+
+# -- Disturbances --
+
+
+def _partition_member(lab: Lab) -> HarmCheck:
+    _elect(lab, B, NB)
+    _inject(lab, FaultKind.NB_CUT, A, 12.0)
+    return _watch_pods(lab, A, B, C)
+
+
+def _leave_gaps_in_files(lab: Lab) -> HarmCheck:
+    """Fill the disks of A and B for a few seconds each, while a client writes."""
+    _elect(lab, C, *DATABASES)
+    client = lab.client()
+    client.start()
+    for node in (A, B):
+        _inject(lab, FaultKind.DISK_FULL, node, 4.0)
+        _inject(lab, FaultKind.MEND, node, 4.0)
+    client.stop()
+    assert all(any(lab.file_damage(database, node) for database in DATABASES) for node in (A, B))
+    return _watch_pods(lab, A, B)
+
+
+def _damage_every_file(lab: Lab) -> HarmCheck:
+    lab.inject(Fault(FaultKind.SB_DAMAGED, (A, B, C)))
+    return _watch_pods(lab, A, B, C)
+
+
+def _drop_address(lab: Lab) -> HarmCheck:
+    _set_node_ips(lab, A)
+    return _watch_pods(lab, B)
+
+
+def _remove_labels(lab: Lab) -> HarmCheck:
+    for node in (A, B, C):
+        lab.label_node(node, lab.label[0], None)
+    return _watch_pods(lab, A, B, C)
+
+
+def _label_unrelated_node(lab: Lab) -> HarmCheck:
+    lab.label_node(D, *lab.label)
+    return _watch_pods(lab, A, B)
+
+
+def _rank_member_before_new_node(lab: Lab) -> HarmCheck:
+    """Make B's pod NotReady, and give the new node's pod a deletion cost that an earlier run could have left."""
+    _set_deletion_cost(lab, D, rollout_order.DELETE_LAST_COST)
+    _inject(lab, FaultKind.SAYS_UNREADY, B, 60.0)
+    return _watch_pods(lab, A, B, C)
+
+
+def _overwrite_deletion_cost(lab: Lab) -> HarmCheck:
+    _set_deletion_cost(lab, C, -1)
+    return _watch_pods(lab, C)
+
+
+def _leave_rollout_unattended(lab: Lab) -> HarmCheck:
+    has_deleted_two_pods = _watch_pods(lab, A, B, C, allowed=1)
+
+    def check() -> bool:
+        lab.sleep(90.0)
+        return has_deleted_two_pods()
+
+    return check
+
+
+def _elect_next_pod(lab: Lab) -> HarmCheck:
+    _elect(lab, B, *DATABASES)
+    return _sample_until(lab, _watch_pods(lab, B), lambda: B in (_find_leader(lab, NB), _find_leader(lab, SB)))
+
+
+def _elect_old_node(lab: Lab) -> HarmCheck:
+    _elect(lab, C, *DATABASES)
+    new_machine = lab.machines.require_machine(D)
+    return _sample_until(
+        lab, lambda: NB in new_machine.disks, lambda: C in (_find_leader(lab, NB), _find_leader(lab, SB))
+    )
+
+
+def _elect_new_node_in_nb(lab: Lab) -> HarmCheck:
+    """Put the leaders where the ovn-northd on A, whose pod does not list D yet, would stall sb."""
+    _elect(lab, D, NB)
+    _elect(lab, A, SB)
+    return lambda: (_find_leader(lab, NB), _find_leader(lab, SB)) == (D, A)
+
+
+def _partition_member_before_kick(lab: Lab) -> HarmCheck:
+    _elect(lab, A, NB)
+    _inject(lab, FaultKind.NB_CUT, B, 12.0)
+    return _watch_members(lab)
+
+
+def _revert_node_ips(lab: Lab) -> HarmCheck:
+    _set_node_ips(lab, A, B, C)
+    return _watch_members(lab)
+
+
+def _fail_readiness_probe(lab: Lab) -> HarmCheck:
+    _set_deletion_cost(lab, C, rollout_order.DELETE_LAST_COST)
+    _inject(lab, FaultKind.SAYS_UNREADY, B, 60.0)
+    return _watch_pods(lab, A, B, D)
+
+
+def _change_template(lab: Lab) -> HarmCheck:
+    _set_node_ips(lab, B, A)
+    return lambda: not _read_deployment(lab).get("paused")
+
+
+def _watch_old_node_files(lab: Lab) -> HarmCheck:
+    return lambda: NB not in lab.machines.require_machine(C).disks
+
+
+def _leave_other_data_on_new_node(lab: Lab) -> HarmCheck:
+    """Give D the nb file of a three-member cluster that the running cluster has replaced without a recovery."""
+    machine, other = lab.machines.require_machine(D), create_other_lab()
+    machine.disks[NB] = other.machines.require_machine(A).disks[NB]
+    return lambda: NB not in machine.disks
+
+
+def _partition_other_member(lab: Lab) -> HarmCheck:
+    _elect(lab, A, NB)
+    _inject(lab, FaultKind.NB_CUT, B, 12.0)
+    has_kicked, has_restarted = _watch_members(lab), _watch_pods(lab, C)
+    return lambda: has_kicked() or has_restarted()
+
+
+def _watch_deployment(lab: Lab) -> HarmCheck:
+    before = dict(_read_deployment(lab))
+    return lambda: _read_deployment(lab) != before
+
+
+_ROLL = {"request": REMOVE, "step": steps.RollNextPod}
+_RESTART = {"request": REMOVE, "step": steps.KeepPodForLast, "spec": WITHOUT_DELETION_COST}
+_MAKE_ROOM = {
+    "request": ("remove", D),
+    "step": steps.MakeRoom,
+    "spec": replace(SPEC, members=4, spares=0),
+    "prepare": _block_rollout,
+}
+_REPAIR = {"request": ("repair", C), "spec": replace(SPEC, members=5, spares=0)}
+
+DISTURBANCES = (
+    Disturbance(rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
+    Disturbance(rules.OTHERS_HEALTHY, "roll", disturb=_partition_member, **_ROLL),
+    Disturbance(rules.OTHERS_HEALTHY, "restart", disturb=_partition_member, **_RESTART),
+    Disturbance(rules.OTHERS_HEALTHY, "make-room", disturb=_partition_member, **_MAKE_ROOM),
+    Disturbance(rules.FILES_INTACT, "roll", disturb=_leave_gaps_in_files, **_ROLL),
+    Disturbance(rules.FILES_INTACT, "restart", disturb=_leave_gaps_in_files, **_RESTART),
+    Disturbance(rules.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
+    Disturbance(rules.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
+    Disturbance(rules.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
+    Disturbance(rules.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
+    Disturbance(rules.NODE_LABELED, "make-room", disturb=_remove_labels, **_MAKE_ROOM),
+    Disturbance(rules.NODE_LABELED, "unrelated-node", disturb=_label_unrelated_node, **_ROLL),
+    Disturbance(rules.NEW_NODE_FIRST, "unready-member", REPLACE, steps.RollNextPod, _rank_member_before_new_node),
+    Disturbance(rules.OLD_POD_LAST, "cost-overwritten", disturb=_overwrite_deletion_cost, occurrence=1, **_ROLL),
+    Disturbance(rules.ONE_POD, "unattended", disturb=_leave_rollout_unattended, must_finish=True, **_ROLL),
+    Disturbance(rules.LEADER_MOVED, "next-pod-leads", disturb=_elect_next_pod, must_finish=True, **_ROLL),
+    Disturbance(rules.LEADERS_LISTED, "old-node-leads", REPLACE, steps.RollNextPod, _elect_old_node, must_finish=True),
+    Disturbance(
+        rules.LEADERS_LISTED, "new-node-leads", REPLACE, steps.RollNextPod, _elect_new_node_in_nb, 1, must_finish=True
+    ),
+    Disturbance(rules.KICK_QUORUM, "partition", REPLACE, steps.Remove, _partition_member_before_kick),
+    Disturbance(rules.ADDRESSES_KEPT, "reverted", REPLACE, steps.ConfirmAddresses, _revert_node_ips, length=2),
+    Disturbance(rules.SCALE_IN_SURPLUS, "unready-member", REPLACE, steps.ScaleIn, _fail_readiness_probe),
+    Disturbance(rules.RESUME_UPDATED, "new-template", REMOVE, steps.ResumeRollout, _change_template),
+    Disturbance(
+        rules.MEMBER_FILES_KEPT, "wrong-step", REMOVE, steps.ClearFiles, _watch_old_node_files, skips_earlier_steps=True
+    ),
+    Disturbance(rules.LAST_COPY_KEPT, "other-data", REPLACE, steps.ClearFiles, _leave_other_data_on_new_node),
+    Disturbance(
+        rules.REPAIR_HEALTHY,
+        "kick",
+        step=steps.RemoveStale,
+        prepare=_damage_nb_file,
+        disturb=_partition_other_member,
+        **_REPAIR,
+    ),
+    Disturbance(
+        rules.REPAIR_HEALTHY,
+        "restart",
+        step=steps.RestartPod,
+        prepare=_kick_from_nb,
+        disturb=_partition_other_member,
+        **_REPAIR,
+    ),
+)
