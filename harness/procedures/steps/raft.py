@@ -23,6 +23,9 @@ class Backup(Step):
 
     If ``source`` names a node, copy the database of that node's server, regardless of which cluster it belongs to. The
     step does nothing if that server is still joining, because it has no rows.
+
+    ovnswap's own plans also skip the step if that server is down, because it may be in a crash loop that only the plan
+    can end. They never delete the server's file.
     """
 
     database: Database
@@ -46,7 +49,18 @@ class Backup(Step):
             return (lines.copy_database_out(view, lines.find_pod_name(view, self.source), self.database, path),)
         return (lines.run_via_plugin(view, self.database, "backup"),)
 
+    def satisfied(self, view: ClusterView) -> bool:
+        if not self.source or self.origin is not None:
+            return False
+        if (report := view.report(self.database, self.source)) is not None:
+            return report.status is None and not report.query_failed
+        # A container that is not running has no report. Require the pod's evidence, because pasted input may lack one.
+        pod = view.central_pod(self.source)
+        return pod is not None and not pod.ready and bool(pod.reason)
+
     def blocked(self, view: ClusterView) -> Problem | None:
+        if self.satisfied(view):
+            return None
         if not self.source:
             has_leader = view.leader(self.database) is not None
             return (
@@ -83,8 +97,16 @@ class Backup(Step):
         for node in candidates:
             if (reply := executor.backup(self.database, node)).ok:
                 break
+        if not reply.ok and self.source and self.origin is None and self._has_source_exited(view, executor.view()):
+            return None
         todo = "check that the pod is running and the disk is not full, then rerun this command"
         return self.accepted(reply, todo)
+
+    def _has_source_exited(self, before: ClusterView, after: ClusterView) -> bool:
+        """Check whether the source's server is down or has restarted after a failed copy."""
+        old, new = before.central_pod(self.source), after.central_pod(self.source)
+        has_restarted = old is not None and new is not None and (old.name, old.restarts) != (new.name, new.restarts)
+        return has_restarted or after.report(self.database, self.source) is None or self.satisfied(after)
 
 
 @dataclass(frozen=True)
