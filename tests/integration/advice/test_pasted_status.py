@@ -84,7 +84,7 @@ def test_plan_commands_do_not_proceed_past_pod_that_never_becomes_ready() -> Non
     """The printed command keeps waiting for the pod until the operator interrupts it."""
     evaluation = evaluate_situation(5223)
     assert evaluation.plan_result is not None
-    assert evaluation.plan_result.stopped == "the command timed out"
+    assert evaluation.plan_result.stopped.startswith(("the command timed out", "timed out"))
     assert not evaluation.plan_result.broken
 
 

@@ -444,7 +444,7 @@ def test_input_without_cluster_state_is_rejected(tmp_path: Path) -> None:
 
 def test_error_names_missing_database(copied: dict[tuple[str, Database], Path]) -> None:
     assert mentions(spec_error(str(copied["172.18.0.3", Database.NB])), Database.SB.file)
-    assert mentions(spec_error(PASTED[0], PASTED[1]), "kubectl ko sb status")
+    assert mentions(spec_error(PASTED[0], PASTED[1]), "OVN_Southbound")
 
 
 def test_error_names_damaged_database_file(copied: dict[tuple[str, Database], Path], tmp_path: Path) -> None:

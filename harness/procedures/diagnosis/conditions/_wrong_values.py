@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, Pod, health
 from harness.cluster.addresses import is_ip, join_list, split_list
@@ -58,7 +58,7 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     )
 
 
-def _infer_addresses(view: ClusterView) -> Sequence[str]:
+def _infer_addresses(view: ClusterView) -> tuple[str, ...]:
     """Return the addresses that NODE_IPS should list, or nothing if there is no evidence for them.
 
     The value of a Ready pod comes first, because Kubernetes does not restart a pod that already has the new value.
@@ -66,7 +66,7 @@ def _infer_addresses(view: ClusterView) -> Sequence[str]:
     running = (split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.ready and pod.active)
     resolved = [node.address if (node := view.node(entry)) else entry for entry in view.node_ips]
     members = (sorted(set(health.member_hosts(view, database))) for database in DATABASES)
-    return next((listed for listed in (*running, resolved, *members) if listed and all(map(is_ip, listed))), ())
+    return next((tuple(listed) for listed in (*running, resolved, *members) if listed and all(map(is_ip, listed))), ())
 
 
 _ADDRESS_FINDINGS = ("node-object-gone", "address-changed", "not-in-node-ips", "no-pod", "label", "HALFWAY", "DRIFT")
