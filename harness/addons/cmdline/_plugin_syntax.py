@@ -1,7 +1,7 @@
 """Translate the syntax of the Go version of ``kubectl ko`` into that of the shell script that it replaces.
 
 The rest of ovnswap then needs to know only one form of each command. The source is the migration table in Kube-OVN's
-docs/kubectl-ko.md, and pkg/ko/database.go.
+documentation of the plugin, and its pkg/ko/database.go.
 """
 
 from __future__ import annotations
