@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
 
+from harness import executors
 from harness.cluster import CENTRAL, DATABASES, health, run_record
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, Refused
+from harness.executor import Reply
 from harness.executors.kube import lease
+from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations._deleted_nodes import with_inferred_address
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps import Remove
 from tests.support.cli import error_of
 from tests.support.messages import mentions
-from tests.support.operations.backend_adapter import LabApi
+from tests.support.operations.backend_adapter import RECENT, LabApi
 from tests.support.operations.operators import Operators
 
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
@@ -153,3 +159,27 @@ def test_address_is_inferred_only_if_it_is_unambiguous(operators: Operators) -> 
     assert not with_inferred_address(replace(record, node="removed-earlier"), view).node_address
     delete(operators, THIRD)
     assert not with_inferred_address(record, operators.lab.view()).node_address
+
+
+def test_plan_uses_recorded_address_if_node_was_recreated_with_another(operators: Operators) -> None:
+    power_off(operators, OLD)
+    view = operators.lab.view()
+    address = view.node(OLD).address
+    nodes = tuple(replace(node, address="172.18.0.99", labels={}) if node.name == OLD else node for node in view.nodes)
+    request = PlanRequest("guarded", "replace", OLD, SPARE, node_address=address)
+    plan = build_plan(request, replace(view, nodes=nodes), operators.lab.files)
+    assert {step.address for step in plan.steps if isinstance(step, Remove)} == {address}
+    assert OLD not in [getattr(step, "node", "") for step in plan.steps]
+
+
+@pytest.mark.slow
+def test_removal_from_kubernetes_continues_after_node_is_deleted(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(executors.create("sim", ClusterSpec(members=4, versions=RECENT))) as lab:
+        operators = Operators(lab, tmp_path, monkeypatch)
+        monkeypatch.setattr(KubernetesExecutor, "remove_chassis", lambda *_: Reply(0, ""))
+        power_off(operators, OLD)
+        operators.killed_at("from sb", "apply", "remove", OLD, "--from-kubernetes", *CONFIRMED)
+        delete(operators, OLD)
+        result = operators.type("resume", *CONFIRMED)
+        assert result.exit_code == ExitCode.OK, result.output
+        assert_members(operators, FIRST, THIRD, SPARE)
