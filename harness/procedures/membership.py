@@ -177,7 +177,7 @@ def _reject_existing_member(view: ClusterView, old: Node, new: Node, options: Pl
     remaining = len(current) - 1
     if margin(remaining, remaining) == margin(remaining + 1, remaining + 1):
         return
-    spare = next((node.name for node in view.nodes if node.ready and not _is_referenced(view, node)), "SPARE")
+    spare = _find_spare_name(view)
     reason = "it is already a member" if lookup.is_member(view, new) else "an incomplete change is already adding it"
     raise BadInput(
         f"{new.name} cannot replace {old.name} because {reason}",
@@ -344,7 +344,25 @@ def _run_checks(
     yield from plan_checks.check_drift(view)
     if not best.order.steps and not is_done:
         seen = "no order of commands was found that makes this change without losing quorum"
-        yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state")
+        todo = _suggest_replacement(view, old, after) if old is not None and new is None else ""
+        yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state", todo)
+
+
+def _suggest_replacement(view: ClusterView, old: Node, after: tuple[str, ...]) -> str:
+    """Return advice for a removal to two members whose rollout is stuck because the old Node was deleted, or "".
+
+    The pod that replaced the old node's pod cannot be scheduled. Scaling down to unblock it would lose quorum.
+    """
+    is_stuck = any(pod.active and pod.node is None for pod in view.pods_of(CENTRAL))
+    if len(after) != 2 or lookup.has_node_object(view, old) or not is_stuck:
+        return ""
+    return f"replace the member instead: ovnswap plan replace {old.address} --with {_find_spare_name(view)}"
+
+
+def _find_spare_name(view: ClusterView) -> str:
+    """Return the name of a Ready node that ovn-central does not use, or a placeholder."""
+    used = {*lookup.read_node_ips(view), *health.all_member_hosts(view), *(node.address for node in view.labelled())}
+    return next((node.name for node in view.nodes if node.ready and node.address not in used), "SPARE")
 
 
 def _find_pod_node_names(view: ClusterView, nodes: list[Node]) -> list[str]:
