@@ -62,7 +62,7 @@ class SafetyRule:
 
 
 _RESTARTS = (steps.RollNextPod, steps.KeepPodForLast, steps.MakeRoom)
-_NOT_YET = "Reports NOT YET, and shows the checks of the printed commands."
+_NOT_YET = "Withholds the commands until the rule holds."
 _SAME_TRANSFERS = "Shows the transfers of the printed commands, or makes them if it runs the step."
 
 SAME_CLUSTER = SafetyRule(
@@ -88,7 +88,7 @@ FILES_INTACT = SafetyRule(
     "A remaining member's pod is deleted only if its database files are intact.",
     _RESTARTS,
     apply="Runs ovsdb-tool check-cluster at the start and before each restart.",
-    guide="Checks the files at the start and before each restart.",
+    guide="Checks the files at the start, and shows the check before each restart.",
     script="Runs ovsdb-tool check-cluster before each restart.",
     commands="Run ovsdb-tool check-cluster before each restart.",
 )
@@ -194,7 +194,7 @@ RESUME_UPDATED = SafetyRule(
 MEMBER_FILES_KEPT = SafetyRule(
     "MEMBER-FILES-KEPT",
     "A node's database files are renamed only if the node is not a member.",
-    (steps.ClearFiles,),
+    (steps.ClearFiles, steps.SetAside),
     apply="Stops if a leader lists the node, or a database has no leader.",
     guide=_NOT_YET,
     script="Stops if a member lists the node.",
@@ -208,7 +208,7 @@ LAST_COPY_KEPT = SafetyRule(
     "A node's database files are renamed only if the leader has all of their data.",
     (steps.ClearFiles, steps.SetAside),
     apply="Reads the files on the node, and compares them with the leader's log.",
-    guide="Makes the same comparison as apply.",
+    guide=_NOT_YET,
     script=_CANNOT_READ_NODE,
     commands=_CANNOT_READ_NODE,
 )
@@ -220,6 +220,33 @@ REPAIR_HEALTHY = SafetyRule(
     guide=_NOT_YET,
     script="Waits until the other members are healthy.",
     commands="Wait until the other members follow a leader.",
+)
+RETIRE_NON_MEMBER = SafetyRule(
+    "RETIRE-NON-MEMBER",
+    "A node is drained, stopped or deleted only after it has left both databases.",
+    (steps.DrainNode, steps.StopMachine, steps.ForgetNode),
+    apply="Stops if a leader lists the node, or a database has no leader.",
+    guide=_NOT_YET,
+    script="Stops if a member lists the node.",
+    commands="Check that no member lists the node.",
+)
+RECOVERY_NEEDED = SafetyRule(
+    "RECOVERY-NEEDED",
+    "A recovery stops ovn-central only if the database still has no leader.",
+    (steps.StopCentral,),
+    apply="Stops if the database has a leader again.",
+    guide=_NOT_YET,
+    script="Stops if a server reports that it is the leader.",
+    commands="Check that no server reports that it is the leader.",
+)
+SERVERS_STOPPED = SafetyRule(
+    "SERVERS-STOPPED",
+    "A recovery replaces database files only after the servers of the old cluster have stopped.",
+    (steps.FoundCluster, steps.SetOldAside),
+    apply="Waits until the pods on Ready nodes are gone.",
+    guide="Reports the running pod, and shows the check of the printed commands.",
+    script="Stops while a pod runs on a Ready node.",
+    commands="Wait until the pods on Ready nodes are gone.",
 )
 
 RULES = (
@@ -240,6 +267,9 @@ RULES = (
     MEMBER_FILES_KEPT,
     LAST_COPY_KEPT,
     REPAIR_HEALTHY,
+    RETIRE_NON_MEMBER,
+    RECOVERY_NEEDED,
+    SERVERS_STOPPED,
 )
 
 

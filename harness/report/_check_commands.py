@@ -1,7 +1,8 @@
 """Build the shell commands with which an operator enforces a safety rule.
 
 Each command is self-contained, and is either a test or a wait. A test that fails prints a line that starts with
-``STOP:`` and exits with a nonzero code. A wait loops until its condition holds. A failed query never counts as success.
+``STOP:`` and exits with a nonzero code. A wait loops until its condition holds. Unless a docstring says otherwise, a
+failed query does not count as success.
 """
 
 from __future__ import annotations
@@ -57,6 +58,11 @@ def _format_patterns(texts: Iterable[str]) -> str:
     return " ".join(f"-e {word(text)}" for text in texts)
 
 
+def _select_nodes(nodes: Sequence[str]) -> str:
+    """Return a command that selects the rows of ``kubectl get pod -o wide`` that have one of ``nodes``."""
+    return "grep -F " + " ".join(f"-e {shlex.quote(f' {clean(node)} ')}" for node in nodes)
+
+
 def _in_pods_on(view: ClusterView, nodes: Sequence[str], command: str, *, is_ready: bool = False) -> str:
     """Return a pipeline that runs ``command`` for each running pod on ``nodes``, with the pod's name in ``$p``.
 
@@ -64,8 +70,7 @@ def _in_pods_on(view: ClusterView, nodes: Sequence[str], command: str, *, is_rea
     """
     state = "' [1-9]/[1-9] +Running '" if is_ready else "' Running '"
     pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep -E {state}"
-    on_nodes = " ".join(f"-e {shlex.quote(f' {clean(node)} ')}" for node in nodes)
-    return f"{pods} | grep -F {on_nodes} | while read -r p rest; do {command}; done"
+    return f"{pods} | {_select_nodes(nodes)} | while read -r p rest; do {command}; done"
 
 
 def _query_statuses(
@@ -106,6 +111,25 @@ def is_not_member(view: ClusterView, nodes: Sequence[str], databases: Sequence[D
     patterns = _format_patterns(("Servers:", f":[{address}]:", f":{address}:"))
     statuses = _query_statuses(view, nodes, databases)
     return f"{statuses} | grep -oF {patterns} | sort -u | tr -d '\\n' | grep -qx Servers:"
+
+
+def has_no_leader(view: ClusterView, databases: Sequence[Database], ignored_clusters: Sequence[str]) -> str:
+    """Return a test that no server leads one of ``databases``, except in the Raft clusters ``ignored_clusters``.
+
+    A server that does not respond passes the test, because most servers are down during a recovery.
+    """
+    queries = "; ".join(lines.query_status(view, _EACH_POD, database) for database in databases)
+    pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o name"
+    roles = f"{pods} | while read -r p; do {queries}; done | grep -E '^(Cluster ID|Role):'"
+    clusters = f"{roles} | grep -B 1 '^Role: leader' | grep '^Cluster ID:'"
+    others = f" | grep -vF {_format_patterns(ignored_clusters)}" if ignored_clusters else ""
+    return f"! {clusters}{others}"
+
+
+def are_pods_gone(view: ClusterView, nodes: Sequence[str]) -> str:
+    """Return a test that no ovn-central pod is running or terminating on ``nodes``."""
+    where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector status.phase=Running"
+    return f'rows=$(kubectl get pod {where} -o wide) && ! echo "$rows" | {_select_nodes(nodes)}'
 
 
 def are_files_intact(view: ClusterView, pod: str) -> str:

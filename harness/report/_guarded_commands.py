@@ -30,23 +30,38 @@ def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[
             return tuple(_guard_roll(step, view, commands))
         case steps.KeepPodForLast():
             return tuple(_guard_restarts(step, view, commands))
-        case steps.MakeRoom():
-            return (*_guard_make_room(step, view), *commands)
         case steps.Remove():
             return tuple(_guard_kick(step, view, commands))
         case steps.ConfirmAddresses():
             problem = f"NODE_IPS is not {step.value} -> stop the tool that sets it, then create a new plan"
             test = checks.has_node_ips(view, step.value)
             return (*commands, _test(rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem))
+    return (*_build_preconditions(step, view), *commands)
+
+
+def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
+    """Yield the checks of a step that needs them only before its own commands."""
+    match step:
+        case steps.MakeRoom():
+            yield from _guard_make_room(step, view)
         case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
-            return (_wait(rules.RESUME_UPDATED, checks.are_pods_updated(view), "no running pod is outdated"), *commands)
+            yield _wait(rules.RESUME_UPDATED, checks.are_pods_updated(view), "no running pod is outdated")
         case steps.ClearFiles():
-            return (*_guard_clear_files(step, view), *commands)
+            yield from _check_not_member(rules.MEMBER_FILES_KEPT, view, step.address)
+        case steps.DrainNode() | steps.StopMachine() | steps.ForgetNode():
+            yield from _check_not_member(rules.RETIRE_NON_MEMBER, view, step.address)
         case steps.RemoveStale():
-            return (*_guard_repair(view, (step.database,), (step.address, *step.down)), *commands)
+            yield from _guard_repair(view, (step.database,), (step.address, *step.down))
         case steps.RestartPod():
-            return (*_guard_repair(view, DATABASES, (step.address, *step.following)), *commands)
-    return tuple(commands)
+            yield from _guard_repair(view, DATABASES, (step.address, *step.following))
+        case steps.StopCentral():
+            yield _guard_stop(step, view)
+        case steps.FoundCluster():
+            yield from _wait_for_pods_to_stop(view, [step.node, *_find_listed_nodes(view)])
+        case steps.SetOldAside():
+            yield from _wait_for_pods_to_stop(view, [step.node])
+        case steps.SetAside():
+            yield from _guard_set_aside(step, view)
 
 
 def _describe(rule: SafetyRule, command: str, purpose: str) -> str:
@@ -253,14 +268,32 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
     yield _wait(rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
 
 
-def _guard_clear_files(step: steps.ClearFiles, view: ClusterView) -> Iterator[str]:
-    if nodes := _find_listed_nodes(view, (step.address,)):
-        yield _test(
-            rules.MEMBER_FILES_KEPT,
-            checks.is_not_member(view, nodes, DATABASES, step.address),
-            f"check that {step.node} is not a member",
-            f"{step.address} may still be a member, so its files must be kept -> run ovnswap status",
-        )
+def _check_not_member(rule: SafetyRule, view: ClusterView, address: str) -> Iterator[str]:
+    if nodes := _find_listed_nodes(view, (address,)):
+        test = checks.is_not_member(view, nodes, DATABASES, address)
+        problem = f"{address} may still be a member -> run ovnswap status"
+        yield _test(rule, test, f"check that {address} is not a member", problem)
+
+
+def _guard_set_aside(step: steps.SetAside, view: ClusterView) -> Iterator[str]:
+    """Yield a wait for the kick. Members that need a repair too are not queried, because they may not learn of it."""
+    broken = set(view.node_ips) - health.live_hosts(view, step.database)
+    if nodes := _find_listed_nodes(view, (step.address, *broken)):
+        test = checks.is_not_member(view, nodes, (step.database,), step.address)
+        yield _wait(rules.MEMBER_FILES_KEPT, test, f"no {step.database} member lists {step.address}")
+
+
+def _guard_stop(step: steps.StopCentral, view: ClusterView) -> str:
+    databases = [database for database in DATABASES if database.value in step.databases] or DATABASES
+    test = checks.has_no_leader(view, databases, step.founded)
+    problem = "a database has a leader again, so it needs no recovery -> run ovnswap status"
+    return _test(rules.RECOVERY_NEEDED, test, "check that the recovery is still needed", problem)
+
+
+def _wait_for_pods_to_stop(view: ClusterView, names: Sequence[str]) -> Iterator[str]:
+    """Yield a wait for the pods on the Ready nodes among ``names``. The pod of a dead node never disappears."""
+    if nodes := [node.name for node in view.nodes if node.name in names and node.ready]:
+        yield _wait(rules.SERVERS_STOPPED, checks.are_pods_gone(view, nodes), f"no pod runs on {', '.join(nodes)}")
 
 
 def _guard_repair(view: ClusterView, databases: Sequence[Database], ignored: Sequence[str]) -> Iterator[str]:

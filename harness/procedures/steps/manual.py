@@ -166,7 +166,8 @@ class Leave(Removal):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         report = executor.status(self.database, self.node)
         if report.status is None:
-            raise StepFailed(f"{self.title}: {report.error}", todo=f"kubectl ko {self.database} kick <ID>")
+            kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} <ID>"
+            raise StepFailed(f"{self.title}: {report.error}", todo=lines.run_on_leader(view, self.database, kick))
         return executor.kick(self.database, self.node, report.status.server_id)
 
 

@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from harness.cluster import DATABASES, Database, Versions
+from harness.procedures import guarded
 from harness.procedures import safety_rules as rules
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.procedures.steps import AwaitInOrder
+from harness.report.plan_markdown import render_runbook
+from harness.report.plan_script import render_script
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
-from tests.support.safety_rules.disturbances import DISTURBANCES, Disturbance
+from tests.support.safety_rules.disturbances import DISTURBANCES, SPEC, A, B, C, D, Disturbance
 from tests.support.safety_rules.routes import OPERATORS, Task, run_runbook
 from tests.support.truth.lab import Lab
 from tests.support.truth.two_clusters import create_other_lab, read_uid
+from tests.support.views import healthy, names_of
 
 STOP_TIMEOUT, FINISH_TIMEOUT = 50.0, 300.0
 """The simulated seconds that the operator waits for a step that must stop, and for a step that must finish."""
@@ -31,7 +38,7 @@ def create_task(disturbance: Disturbance, directory: Path) -> Task:
     if disturbance.prepare is not None:
         disturbance.prepare(lab)
     view = lab.view()
-    plan = build_plan(PlanRequest("guarded", *disturbance.request), view, lab.files)
+    plan = build_plan(disturbance.request, view, lab.files)
     assert not plan.refusals
     plan = replace(plan, bound=ClusterFingerprint.from_view(view, read_uid(lab)))
     numbers = [number for number, step in enumerate(plan.steps, 1) if type(step) is disturbance.step]
@@ -92,3 +99,33 @@ def test_disturbance_causes_harm_if_runbook_lacks_check(disturbance: Disturbance
     run_runbook(task, without_rule=rule.id)
     task.lab.sleep(5.0)
     assert is_harmed()
+
+
+@pytest.mark.parametrize(("route", "render"), [(Route.SCRIPT, render_script), (Route.COMMANDS, render_runbook)])
+def test_export_lists_exactly_its_unenforced_rules_before_first_step(route: Route, render) -> None:
+    view = healthy(3, 1).view()
+    plan = guarded.replace(view, *names_of(4)[2:])
+    text = render(plan, plan.forecast(view), view)
+    header = text[: re.search(r"(?m)^(\w+\(\) |```)", text).start()]
+    unenforced = {rule.id for rule in RULES if isinstance(rule.get_enforcement(route), NotEnforced)}
+    assert {rule.id for rule in RULES if rule.id in header} == unenforced
+
+
+def test_unenforced_rule_is_omitted_if_plan_has_no_step_that_it_guards() -> None:
+    assert rules.describe_unenforced_rules(Route.SCRIPT, [AwaitInOrder()]) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_runbook_replaces_leader_without_long_stall(seed: int, tmp_path: Path) -> None:
+    """A leader that a running ovn-northd does not list stalls sb until that pod restarts, which takes over 30 s."""
+    lab = Lab(replace(SPEC, versions=Versions((1, 36), "v1.16.2", "3.5")), Tape(seed=seed))
+    lab.sleep(30.0)
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", "replace", A, D), view, lab.files)
+    client = lab.client()
+    client.start(sparing=True)
+    assert run_runbook(Task(lab, plan, view, range(1, len(plan.steps) + 1), FINISH_TIMEOUT, tmp_path))
+    history = client.stop()
+    assert max(history.longest_stall(database) for database in DATABASES) < 10.0
+    assert {machine.name for machine, _ in lab.machines.servers(Database.NB)} == {B, C, D}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Database, health
+from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Runner
@@ -83,6 +84,43 @@ def test_guide_exits_if_plan_is_refused(operators: Operators) -> None:
     result = operators.type("guide", "add", "kube-ovn-control-plane4")
     assert result.exit_code == ExitCode.REFUSED
     assert error_message(result).startswith("ovnswap: refused, nothing was changed: ")
+
+
+def test_guide_refuses_to_start_if_member_file_is_damaged(operators: Operators) -> None:
+    """The server keeps running from memory, so only a check of its file reveals the damage."""
+    operators.lab.inject(Fault(FaultKind.SB_DAMAGED, ("kube-ovn-control-plane3",)))
+    result = operators.type(*REMOVE, stdin="q\n")
+    assert result.exit_code == ExitCode.REFUSED, result.output
+    assert mentions(error_message(result), "sb", "kube-ovn-control-plane3")
+
+
+@pytest.mark.slow
+def test_guide_shows_commands_only_after_blocked_step_becomes_safe(
+    operators: Operators, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab, label = operators.lab, ("kube-ovn/role", "master")
+    members = [node.name for node in lab.view().labelled() if node.name != OLD_NODE]
+    shown, before_fix = list[str](), list[str]()
+
+    def prompt(*_: object, **_options: object) -> str:
+        if not any("roll pod 1" in line for line in shown):
+            if any("set NODE_IPS" in line for line in shown):
+                for member in members:
+                    lab.label_node(member, label[0], None)
+            return "r"
+        if before_fix:
+            return "q"
+        before_fix.extend(shown)
+        for member in members:
+            lab.label_node(member, *label)
+        return ""
+
+    monkeypatch.setattr("harness.cli.commands.guide.print_message", shown.append)
+    monkeypatch.setattr("click.prompt", prompt)
+    assert operators.type(*REMOVE).exit_code == ExitCode.OK
+    first_roll = next(index for index, line in enumerate(shown) if "roll pod 1" in line)
+    resumes = [index for index, line in enumerate(shown) if index > first_roll and "--watch=false" in line]
+    assert [index > len(before_fix) for index in resumes] == [True]
 
 
 def test_new_plan_omits_steps_completed_in_guide(operators: Operators) -> None:

@@ -14,6 +14,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
 from harness.procedures.plan import Plan
+from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import SafetyRule
 from harness.runner import Runner
 from tests.support.truth.lab import Lab
@@ -23,7 +24,7 @@ NB, SB = DATABASES
 SPEC = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.13.15", "3.5"))
 WITHOUT_DELETION_COST = replace(SPEC, versions=Versions((1, 20), "v1.13.15", "3.5"))
 A, B, C, D = SPEC.node_names()
-REMOVE, REPLACE = ("remove", C), ("replace", C, D)
+REMOVE, REPLACE = PlanRequest("guarded", "remove", C), PlanRequest("guarded", "replace", C, D)
 SAMPLE_SECONDS = 0.25
 
 HarmCheck = Callable[[], bool]
@@ -44,7 +45,7 @@ class Disturbance:
 
     rule: SafetyRule
     name: str
-    request: tuple[str, ...]
+    request: PlanRequest
     step: type[steps.Step]
     disturb: Callable[[Lab], HarmCheck]
     occurrence: int = 0
@@ -151,6 +152,11 @@ def _damage_nb_file(lab: Lab) -> None:
 def _kick_from_nb(lab: Lab) -> None:
     steps.Remove(NB, lab.spec.address(C)).act(lab, lab.view())
     lab.sleep(5.0)
+
+
+def _lose_quorum(lab: Lab) -> None:
+    lab.inject(Fault(FaultKind.NODE_DOWN, (B, C)))
+    lab.sleep(90.0)
 
 
 # -- Disturbances --
@@ -278,6 +284,24 @@ def _partition_other_member(lab: Lab) -> HarmCheck:
     return lambda: has_kicked() or has_restarted()
 
 
+def _watch_old_node(lab: Lab) -> HarmCheck:
+    return lambda: bool(lab.kube.store.get("Node", "", C)["spec"].get("unschedulable"))
+
+
+def _restore_quorum(lab: Lab) -> HarmCheck:
+    _inject(lab, FaultKind.NODE_UP, B, 1.0)
+    lab.wait(lambda: all(_find_leader(lab, database) for database in DATABASES), 600.0, "both leaders")
+    return lambda: _read_deployment(lab)["replicas"] == 0
+
+
+def _scale_up_again(lab: Lab) -> HarmCheck:
+    machine = lab.machines.require_machine(A)
+    cluster_id = machine.disks[NB].cid
+    lab.scale(CENTRAL, 1)
+    lab.sleep(20.0)
+    return lambda: machine.disks[NB].cid != cluster_id
+
+
 def _watch_deployment(lab: Lab) -> HarmCheck:
     before = dict(_read_deployment(lab))
     return lambda: _read_deployment(lab) != before
@@ -286,12 +310,14 @@ def _watch_deployment(lab: Lab) -> HarmCheck:
 _ROLL = {"request": REMOVE, "step": steps.RollNextPod}
 _RESTART = {"request": REMOVE, "step": steps.KeepPodForLast, "spec": WITHOUT_DELETION_COST}
 _MAKE_ROOM = {
-    "request": ("remove", D),
+    "request": PlanRequest("guarded", "remove", D),
     "step": steps.MakeRoom,
     "spec": replace(SPEC, members=4, spares=0),
     "prepare": _block_rollout,
 }
-_REPAIR = {"request": ("repair", C), "spec": replace(SPEC, members=5, spares=0)}
+_REPAIR = {"request": PlanRequest("guarded", "repair", C), "spec": replace(SPEC, members=5, spares=0)}
+_RECOVER = {"request": PlanRequest("guarded", "recover", "", gone=(B, C)), "prepare": _lose_quorum}
+_RETIRE = {"request": replace(REMOVE, from_kubernetes=True), "skips_earlier_steps": True}
 
 DISTURBANCES = (
     Disturbance(rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
@@ -338,4 +364,7 @@ DISTURBANCES = (
         disturb=_partition_other_member,
         **_REPAIR,
     ),
+    Disturbance(rules.RETIRE_NON_MEMBER, "wrong-step", step=steps.DrainNode, disturb=_watch_old_node, **_RETIRE),
+    Disturbance(rules.RECOVERY_NEEDED, "member-returns", step=steps.StopCentral, disturb=_restore_quorum, **_RECOVER),
+    Disturbance(rules.SERVERS_STOPPED, "scaled-up", step=steps.FoundCluster, disturb=_scale_up_again, **_RECOVER),
 )

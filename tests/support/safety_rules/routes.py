@@ -102,7 +102,7 @@ def run_runbook(task: Task, *, without_rule: str = "") -> bool:
     commands = [("", block) for _, block in read_code_blocks(runbook, "Verify the cluster")]
     for number in task.numbers:
         for introduction, block in read_code_blocks(runbook, f"{number}. "):
-            node = match[1] if (match := re.fullmatch(r"On (\S+):", introduction)) else ""
+            node = match[1] if (match := re.fullmatch(r"On ([^ ,]+)(?:,.*)?:", introduction)) else ""
             if not (without_rule and introduction.startswith(f"{without_rule}: ")):
                 commands += [(node, line) for line in block.splitlines()]
     return _type_commands(task, commands)

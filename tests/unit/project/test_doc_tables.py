@@ -13,6 +13,7 @@ import pytest
 from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
+from harness.procedures.safety_rules import RULES, NotEnforced, Route
 from tests.support import api_reference
 from tests.support.golden import REWRITE
 from tests.support.paths import ROOT
@@ -62,6 +63,19 @@ def format_orders() -> str:
     return format_table(("Members", "Change", "Guarded", "Best possible", "States"), rows)
 
 
+def format_safety_rules() -> str:
+    rows = ((rule.id, rule.statement, ", ".join(f"`{step.__name__}`" for step in rule.steps)) for rule in RULES)
+    return format_table(("ID", "Rule", "Steps"), rows)
+
+
+def format_rule_enforcement() -> str:
+    def describe(how: str | NotEnforced) -> str:
+        return f"**Not enforced.** {how.reason}" if isinstance(how, NotEnforced) else how
+
+    rows = ((rule.id, *(describe(rule.get_enforcement(route)) for route in Route)) for rule in RULES)
+    return format_table(("ID", *(route.value for route in Route)), rows)
+
+
 def format_commands() -> str:
     return "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```", ""])
 
@@ -69,6 +83,8 @@ def format_commands() -> str:
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/runbook-formats.md", "commands"): format_commands,
     ("docs/reference/properties.md", "table"): format_properties,
+    ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
+    ("docs/reference/safety-rules.md", "routes"): format_rule_enforcement,
     ("docs/explanation/plan-order.md", "orders"): format_orders,
     ("docs/reference/steps.md", "arguments"): api_reference.format_argument_forms,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
