@@ -802,7 +802,7 @@ class MakeRoom(Scale):
         if not victim.address:
             return None
         problem = check_restart_keeps_quorum(view, victim.address)
-        if problem is not None or victim.address == self.leaver:
+        if problem is not None or victim.address == self.leaver or self.workload != CENTRAL:
             return problem
         return _check_member_can_return(view, workload, victim)
 
