@@ -32,6 +32,10 @@ def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[
             return tuple(_guard_restarts(step, view, commands))
         case steps.Remove():
             return tuple(_guard_kick(step, view, commands))
+        case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
+            # Use one line, because lint would not notice if a separate wait were removed.
+            line = " && ".join((checks.wait_until(checks.are_pods_updated(view)), *commands))
+            return (_describe(rules.RESUME_UPDATED, line, "wait until no running pod is outdated, then resume"),)
         case steps.ConfirmAddresses():
             problem = f"NODE_IPS is not {step.value} -> stop the tool that sets it, then create a new plan"
             test = checks.has_node_ips(view, step.value)
@@ -44,8 +48,6 @@ def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
     match step:
         case steps.MakeRoom():
             yield from _guard_make_room(step, view)
-        case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
-            yield _wait(rules.RESUME_UPDATED, checks.are_pods_updated(view), "no running pod is outdated")
         case steps.ClearFiles():
             yield from _check_not_member(rules.MEMBER_FILES_KEPT, view, step.address)
         case steps.DrainNode() | steps.StopMachine() | steps.ForgetNode():

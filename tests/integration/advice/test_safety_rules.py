@@ -85,7 +85,7 @@ def test_route_prevents_harm_unless_rule_is_declared_unenforced(
     assert has_finished or not disturbance.must_finish
 
 
-_IN_OWN_COMMANDS = (rules.SAME_CLUSTER, rules.ONE_POD, rules.LEADER_MOVED, rules.SCALE_IN_SURPLUS)
+_IN_OWN_COMMANDS = (rules.SAME_CLUSTER, rules.ONE_POD, rules.LEADER_MOVED, rules.SCALE_IN_SURPLUS, rules.RESUME_UPDATED)
 """The rules that have no separate code block in a step of a runbook."""
 
 
