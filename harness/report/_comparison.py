@@ -11,6 +11,7 @@ from harness.rehearsal._comparison.agreement import Aspect
 from harness.rehearsal._comparison.runs import Comparison
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
+from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary
 from harness.report.rehearsal_text import (
     VERDICT_NAMES,
@@ -91,12 +92,31 @@ def _case_lines(comparison: Comparison, report: ComparisonReport, *, details: bo
         lines.append(f"not run: {clean(comparison.error)}")
     if not comparison.has_same_leaders:
         lines.append("note: the two runs started with different leaders, because OVSDB chooses the leader")
+    if comparison.actual is not None:
+        lines += _fault_context_notes(comparison.predicted, comparison.actual, report.backend)
     for label, summary in (("the simulator", comparison.predicted), (report.backend, comparison.actual)):
         if summary is not None and (details or summary.has_failed):
             lines += [f"events in {label}:", *event_log_lines(summary), *explanation_lines(summary)]
         elif summary is not None and summary.reasons:
             lines.append(f"reason in {label}: {clean(summary.reasons[0])}")
     return [*lines, f"replay: {replay_command(comparison.case, report.replay_arguments, report.backend)}"]
+
+
+_TARGET_DESCRIPTIONS = {LEADER: "a leader", MEMBER: "a follower", OUT: "a node without a running member", "": "the run"}
+
+
+def _fault_context_notes(predicted: RunSummary, actual: RunSummary, backend: str) -> list[str]:
+    """Return a note for each fault that hit the two labs in different states, which often explains a disagreement."""
+    return [
+        f"note: the fault hit {_describe_context(simulated)} in the simulator, "
+        f"but {_describe_context(real)} in {backend}"
+        for simulated, real in zip(predicted.moments, actual.moments, strict=False)
+        if _describe_context(simulated) != _describe_context(real)
+    ]
+
+
+def _describe_context(context: FaultContext) -> str:
+    return f"{_TARGET_DESCRIPTIONS[context.role]} at tolerance {context.tolerance}"
 
 
 _ROW_LABELS = {
@@ -169,4 +189,5 @@ def _run_data(summary: RunSummary, report: ComparisonReport) -> dict[str, Any]:
     fields = summary_data(summary, report.replay_arguments)
     # These commands would contain the lab's node names, which the command line does not accept.
     del fields["replay"], fields["replayOvsdb"]
+    fields["faultTargets"] = [{"role": item.role or None, "tolerance": item.tolerance} for item in summary.moments]
     return fields

@@ -146,6 +146,21 @@ def test_rehearse_gives_lab_same_leader_as_prediction(monkeypatch) -> None:
 
 
 @pytest.mark.slow
+def test_rehearse_notes_different_target_role_if_leadership_cannot_be_moved(monkeypatch) -> None:
+    def pin_other_leaders(lab: LabExecutor) -> None:
+        for database in Database:
+            lab.move_leadership(database, "fake-control-plane")
+        lab.sleep(10)
+        lab.move_leadership = lambda database, node: None
+
+    substitute_kind(monkeypatch, prepare=pin_other_leaders)
+    result = rehearse("add", "kube-ovn-control-plane4", "--at", f"1:before:crash@{FIRST_NODE}")
+    leaders_note, role_note = [line for line in result.stdout.splitlines() if line.strip().startswith("note:")]
+    assert "leaders" in leaders_note
+    assert role_note.index("leader") < role_note.index("follower")
+
+
+@pytest.mark.slow
 def test_rehearse_flags_rerun_that_simulator_did_not_predict(monkeypatch) -> None:
     def reject_first_kick(lab: LabExecutor) -> None:
         kick = lab.kick
