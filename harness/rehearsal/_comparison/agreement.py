@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import Enum
 
+from harness.procedures.steps import MoveMonitor, ScaleMonitor, Step
+from harness.rehearsal._comparison.binding import list_step_types
 from harness.rehearsal.single_run import RunSummary
 
 MAX_DIFFERENCE_SECONDS = 8.0
@@ -34,6 +37,15 @@ def find_disagreements(predicted: RunSummary, actual: RunSummary) -> tuple[Aspec
         Aspect.NO_QUORUM: _are_far_apart(predicted.without, actual.without),
     }
     return tuple(aspect for aspect, is_different in differs.items() if is_different)
+
+
+def have_same_steps(simulated: Sequence[Step], real: Sequence[Step]) -> bool:
+    """Check whether both plans have the same steps, except for kube-ovn-monitor, which only a real lab has."""
+    return list_step_types(_omit_monitor(simulated)) == list_step_types(_omit_monitor(real))
+
+
+def _omit_monitor(steps: Sequence[Step]) -> list[Step]:
+    return [step for step in steps if not isinstance(step, MoveMonitor | ScaleMonitor)]
 
 
 def _are_far_apart(first: float, second: float) -> bool:

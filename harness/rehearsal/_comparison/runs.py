@@ -15,7 +15,7 @@ from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal._comparison import binding
-from harness.rehearsal._comparison.agreement import Aspect, find_disagreements
+from harness.rehearsal._comparison.agreement import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.lab_setup import MAX_HANDOVERS, SETTLE_TIMEOUT, apply_initial_faults, open_lab
@@ -144,7 +144,7 @@ def _compare(
         actual = _execute(RehearsalRun(real_case, lab, real_case.tape(), recorder), controls)
 
     disagreements = find_disagreements(predicted, actual)
-    if binding.list_step_types(simulated_steps) != binding.list_step_types(real_steps):
+    if not have_same_steps(simulated_steps, real_steps):
         disagreements = (Aspect.PLAN, *disagreements)
     return replace(
         comparison, predicted=predicted, actual=actual, disagreements=disagreements, has_same_leaders=has_same_leaders

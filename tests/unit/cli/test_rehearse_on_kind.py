@@ -17,7 +17,8 @@ from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode, OvnswapError, StepFailed
 from harness.executor import LabExecutor
 from harness.executors.kind import _host
-from harness.rehearsal._comparison.agreement import Aspect, find_disagreements
+from harness.procedures import steps
+from harness.rehearsal._comparison.agreement import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.verdict import Verdict
 from harness.report._comparison import DISAGREEMENT_FLAG
 from tests.support.cli import OLD_NODE, TEXT, error_of, ovnswap
@@ -176,6 +177,12 @@ def test_rehearse_flags_rerun_that_simulator_did_not_predict(monkeypatch) -> Non
     (flagged,) = [line for line in result.stdout.splitlines() if line.endswith(DISAGREEMENT_FLAG)]
     assert flagged.split()[1:-1] == ["done", "stopped,", "done"]
     assert result.exit_code == ExitCode.OK
+
+
+def test_plans_agree_if_only_real_plan_moves_monitor() -> None:
+    simulated = [steps.Remove(Database.NB, "10.0.0.1")]
+    assert have_same_steps(simulated, [steps.Remove(Database.NB, "10.0.0.2"), steps.MoveMonitor("old")])
+    assert not have_same_steps(simulated, [steps.Remove(Database.SB, "10.0.0.1")])
 
 
 @pytest.mark.parametrize(
