@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -134,3 +135,12 @@ def test_script_prints_usage_without_command(tmp_path: Path) -> None:
     process = run_lab_script("", tmp_path)
     assert process.returncode == 2
     assert "ci/lab.sh up|ensure|reset|prepare|ready|status|down|config" in process.stderr
+
+
+def test_progress_message_names_pods_that_are_not_ready() -> None:
+    """The function is run alone, because the script prints its first progress message only after 30 seconds."""
+    function = re.search(r"(?ms)^describe_unready_pods\(\) \{$.*?^\}$", LAB.read_text(encoding="utf-8"))
+    pods = "central-a 1/1 Running 0 1m\ncni-b 0/1 CrashLoopBackOff 4 1m\nhook-c 0/1 Completed 0 1m\novs-d 1/2 Running"
+    script = f'kc() {{ echo "{pods}"; }}\n{function[0]}\ndescribe_unready_pods'
+    output = subprocess.check_output(["bash", "-c", script], text=True)
+    assert re.findall(r"([\w-]+) \((\w+)\)", output) == [("cni-b", "CrashLoopBackOff"), ("ovs-d", "Running")]
