@@ -10,6 +10,7 @@ from typing import Any
 
 from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
 from harness.cluster import gitops as managers
+from harness.cluster._pod_messages import find_pod_messages
 from harness.cluster.rollout_order import BRAKE
 
 Object = Mapping[str, Any]
@@ -71,6 +72,7 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         env=container_environment(spec, container),
         reason=pod_status_reason(item),
         created=created - origin if created is not None else None,
+        messages=find_pod_messages(status, origin),
     )
 
 

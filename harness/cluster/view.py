@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
+from harness.cluster._evidence import Certificate, Evidence
+from harness.cluster._log_lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.start_failure import PodLog
@@ -247,6 +249,7 @@ class Pod:
         reason: The STATUS that kubectl shows if the pod is not running (``CrashLoopBackOff``), or "" if unknown.
         created: The creation time, or None if unknown.
         behind: Whether the pod lacks a template change that another client made while ovnswap paused the rollout.
+        messages: The reasons that Kubernetes gives for its terminations, or for its failure to start.
     """
 
     name: str
@@ -265,6 +268,7 @@ class Pod:
     reason: str = ""
     created: float | None = None
     behind: bool = False
+    messages: tuple[Message, ...] = field(default=(), repr=False, compare=False)
 
     @property
     def active(self) -> bool:
@@ -448,6 +452,8 @@ class ClusterView:
         logs: The ovn-central logs that were read, to explain why no server responds.
         from_input: Whether the view was built from pasted output or a cluster file, so that the user can add more.
         symptoms: The problems that logs and read-only commands have reported.
+        evidence: The abnormal log lines and pod messages that are not known to be old.
+        certificates: The expiry dates of the TLS certificates that were read.
     """
 
     at: float
@@ -465,6 +471,8 @@ class ClusterView:
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)
     from_input: bool = field(default=False, repr=False, compare=False)
     symptoms: tuple[Symptom, ...] = ()
+    evidence: tuple[Evidence, ...] = field(default=(), repr=False, compare=False)
+    certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

@@ -10,6 +10,7 @@ from harness.cluster import ClusterView
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import Locked
 from harness.operations import connection
+from harness.operations._evidence import add_evidence
 from harness.operations.history import unfinished_change
 from harness.procedures._node_stop import check_live_stop, prepare_stop
 from harness.procedures._stop_checks import is_allowed, resolve_nodes, select_members
@@ -70,7 +71,8 @@ def _member_names(view: ClusterView, names: Sequence[str]) -> tuple[str, ...]:
 
 def _verify_files(executor: KubernetesExecutor, view: ClusterView) -> ClusterView:
     executor.verify_files(view)
-    return executor.view()  # Reading the files can take minutes, so the earlier view is outdated.
+    # Reading the files can take minutes, so the earlier view is outdated.
+    return add_evidence(executor, executor.view())
 
 
 def _check_lock(executor: KubernetesExecutor, view: ClusterView, members: tuple[str, ...]) -> Check:

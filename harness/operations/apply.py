@@ -16,6 +16,7 @@ from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
+from harness.operations._evidence import add_evidence
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.operations.connection import ClusterRef
@@ -228,7 +229,7 @@ class LockedCluster:
             # new writes can cause a false failure. Plan a second time in that case.
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
-                view = with_backups(view, self.lock.runs)
+                view = with_backups(add_evidence(self.executor, view, has_started=has_started), self.lock.runs)
                 uid, pace = self.executor.installation.uid, self._settings.pace
                 plan = replan(request, saved_plan, view, files, uid, pace=pace, has_started=has_started)
                 if all(check.id != "LAST-COPY" for check in plan.refusals):

@@ -8,14 +8,15 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, Pod, run_record
+from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
-from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
+from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
+from harness.operations._evidence import add_evidence, find_started_unready_pods
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
@@ -29,8 +30,6 @@ if TYPE_CHECKING:
 
 Event = Mapping[str, Any]
 
-LOG_LINES = 40
-"""The number of lines to read from the log of a crashed container."""
 SCRIPT_COMMAND = "sh plan.sh"
 """The ``command`` value of a run record that was written by an exported shell script (``plan -f plan.sh``)."""
 
@@ -76,26 +75,12 @@ def inspect_cluster(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str
     if any(copies_ahead(view, database, all_copies(view, files)) for database in DATABASES):
         # A file appears to be ahead of the leader. The files were read later than the view, so refresh the view.
         view = executor.view()
-    return with_backups(_with_logs(executor, view), connection.read_lock(executor)[1]), files
-
-
-def _find_crashed_pods(view: ClusterView) -> list[Pod]:
-    """Return the ovn-central pods whose logs may explain an outage. Return none if both databases have a leader."""
-    if all(view.leader(database) is not None for database in DATABASES):
-        return []
-    return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.restarts and not pod.ready]
+    return with_backups(add_evidence(executor, view), connection.read_lock(executor)[1]), files
 
 
 def find_unread_logs(view: ClusterView) -> list[str]:
-    """Return the names of the crashed pods whose logs :func:`inspect_cluster` failed to read."""
-    return [pod.name for pod in _find_crashed_pods(view) if pod.node not in {log.node for log in view.logs}]
-
-
-def _with_logs(executor: KubernetesExecutor, view: ClusterView) -> ClusterView:
-    """Add the logs of the crashed ovn-central containers to ``view`` if a database has no leader."""
-    crashed = _find_crashed_pods(view)
-    replies = ((str(pod.node), executor.previous_log(pod.name, LOG_LINES)) for pod in crashed)
-    return replace(view, logs=tuple(PodLog(node, find_start_failures(log.text)) for node, log in replies if log.ok))
+    """Return the names of the failing pods whose logs :func:`inspect_cluster` failed to read."""
+    return [pod.name for pod in find_started_unready_pods(view) if pod.node not in {log.node for log in view.logs}]
 
 
 def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> IncompleteChange | None:

@@ -27,6 +27,7 @@ from harness.procedures.advice_tags import (
     request_output,
 )
 from harness.procedures.diagnosis import advice_commands, node_lists
+from harness.procedures.diagnosis._failing_pods import explain_failure
 from harness.procedures.diagnosis.conditions import access, stale_input
 from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
 from harness.procedures.plan import Plan
@@ -141,6 +142,9 @@ class RemedyFinder:
         """Return ``check`` with a suggested fix. Keep its own advice if that already describes a manual fix."""
         if not needs_remedy(check):
             return check
+        return explain_failure(self._original_view, check, self._suggest_fix(check))
+
+    def _suggest_fix(self, check: Check) -> Check:
         remedy = self._find_remedy(check, set())
         if not remedy.todo and self._has_unfinished_run:  # Revert the run's changes only if no other remedy exists.
             remedy = replace(
@@ -149,7 +153,7 @@ class RemedyFinder:
                 commands=commands,
             )
         elif self._has_unfinished_run and has_tag(remedy.todo, Advice.ONLY_START_NODES):
-            other = RemedyFinder(self._original_view, self._read_files).add_remedy(check)
+            other = RemedyFinder(self._original_view, self._read_files)._suggest_fix(check)
             # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
             # commands are shown if ovnswap resume is refused.
             remedy = remedy if other.commands else other

@@ -14,9 +14,10 @@ from harness.cluster.view import DatabaseCopy
 from harness.procedures.advice_tags import (
     Advice,
 )
+from harness.procedures.diagnosis._failing_pods import Quote, evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
-from harness.util.tagged_text import has_tag
+from harness.util.tagged_text import find_tag, has_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +132,7 @@ def build_status_report(
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
     unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
     nodes = tuple(_node_row(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
-    findings = diagnose(view, files, begun=change is not None)
+    findings = _quote_remaining_pods(view, diagnose(view, files, begun=change is not None))
     change = change or _detect_manual_change(view, files, findings)
     if change is not None:
         # Find the problems to fix before the change can continue. If a node that the change does not involve is down,
@@ -155,6 +156,16 @@ def build_status_report(
         )
     copies = all_copies(view, files or {})
     return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies)
+
+
+def _quote_remaining_pods(view: ClusterView, findings: tuple[Check, ...]) -> tuple[Check, ...]:
+    """Add the messages of the failing pods that no finding quotes to the first finding, so that none is omitted."""
+    quoted = {find_tag(text, Quote) for check in findings for text in check.evidence}
+    quotes = quote(view, evidence_of(view, find_failing_pods(view)))
+    missing = [text for text in quotes if find_tag(text, Quote) not in quoted]
+    if not (missing and findings):
+        return findings
+    return replace(findings[0], evidence=(*findings[0].evidence, *missing)), *findings[1:]
 
 
 def _detect_manual_change(
@@ -240,6 +251,8 @@ def _server_state(view: ClusterView, database: Database, address: str) -> tuple[
         return sids, "leader"
     if not sids:
         return sids, f"({statuses[0].nickname} not configured)"
+    if health.is_disconnected(statuses[0]):  # The server is still a member, but has not heard from a leader.
+        return sids, "disconnected"
     if not statuses[0].is_member:
         return sids, "outside"
     return sids, "" if statuses[0].has_leader else "no leader"

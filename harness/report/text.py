@@ -8,6 +8,8 @@ from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.procedures.diagnosis._failing_pods import UNKNOWN_CAUSE, Cause, Quote
+from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_UNKNOWN, POSSIBLE_ERROR, RECENT_ERROR
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
 from harness.procedures.plan import API_VERSION
@@ -16,6 +18,7 @@ from harness.report.status import NodeStatusRow, StatusReport
 from harness.report.wording import format_count, format_margin, format_remediation
 from harness.report.wrapping import WIDTH
 from harness.util.quoting import clean
+from harness.util.tagged_text import find_tag
 
 Rows = tuple[tuple[str, ...], ...]
 
@@ -25,9 +28,15 @@ MAX_UNINVOLVED_NODES = 20
 STORAGE_NOT_QUERIED = "storage-not-asked"
 CONDITIONS = {
     "not-understood": ("the unrecognized input is harmless", "part of the input was not recognized; see the warning"),
+    POSSIBLE_ERROR: ("the quoted messages are harmless", "a log or a pod has abnormal messages; see the warning"),
     STORAGE_NOT_QUERIED: ("every server's storage is healthy", "the input does not include storage status"),
 }
 """The findings that make the verdict "safe to work" conditional, as finding ID -> (condition, explanation)."""
+_GO_CONDITIONS = {
+    **dict.fromkeys((POSSIBLE_ERROR, RECENT_ERROR, "northd-failure"), "if the reported errors are harmless"),
+    CERTIFICATE_UNKNOWN: "if the TLS certificates are valid",
+}
+"""The warnings that make the verdict GO conditional, as finding ID -> condition."""
 STATE_LABELS = {"silent": "unresponsive", "outside": "not a member"}
 """The text for server states whose JSON values are not self-explanatory."""
 OLD_OVS_RELEASE = "ovs-release"
@@ -61,11 +70,25 @@ def headline(found: StatusReport) -> list[str]:
         return [*_safe_verdict(found), f"next: ovnswap plan add NODE{' --accept-stall' * (voters == 1)}"]
     if first is None or first.id == STORAGE_NOT_QUERIED:
         return [*_safe_verdict(found), *_next_lines(first)]
-    seen = clean(f"{first.seen} ({first.why})" if first.why else first.seen)
     if first.verdict != REFUSED:
-        return [*_safe_verdict(found), f"warning: {seen}", *_next_lines(first)]
+        return [*_safe_verdict(found), *_finding_lines("warning", first), *_next_lines(first)]
     verdict = "NOT safe to work" if has_unsafe_verdict(found) else "unsupported cluster"
-    return [f"{verdict}: {seen}", *_next_lines(first)]
+    return [*_finding_lines(verdict, first), *_next_lines(first)]
+
+
+def _finding_lines(label: str, check: Check) -> list[str]:
+    """Format the problem, its cause, the quoted evidence and the reason why it matters, each on its own line."""
+    parts = find_tag(check.seen, Cause)
+    lines = [f"{label}: {clean(check.seen if parts is None else parts.problem)}"]
+    if parts is not None:
+        lines.append(f"cause: {clean(parts.cause)}" if parts.cause else UNKNOWN_CAUSE)
+    lines += _evidence_lines(check)
+    return [*lines, f"why:  {clean(check.why)}"] if check.why else lines
+
+
+def _evidence_lines(check: Check) -> list[str]:
+    """Format the evidence of ``check`` that quotes a log or Kubernetes."""
+    return [f"evidence: {clean(text)}" for text in check.evidence if find_tag(text, Quote) is not None]
 
 
 def has_unsafe_verdict(found: StatusReport) -> bool:
@@ -255,14 +278,17 @@ def remaining_finding_lines(found: StatusReport, *, wide: bool = True) -> list[s
     if wide and covered is not None and covered.id == STORAGE_NOT_QUERIED:
         covered = None
     others = [check for check in found.findings if check is not covered]
-    if not wide:
-        lines = [format_finding(replace(check, why="", todo="")) for check in others]
-        return [*lines, "Use -v to show causes and remediations."] if others else []
-    return [
-        line
-        for check in others
-        for line in (format_finding(check), *(" " * 9 + step for step in _remediation_steps(check)))
-    ]
+    shown = set(_evidence_lines(covered)) if covered is not None else set()
+    lines = []
+    for check in others:
+        quotes = [line for line in _evidence_lines(check) if line not in shown]
+        shown.update(quotes)
+        lines += [format_finding(replace(check, why="", todo="")), *quotes]
+        if wide:
+            lines += [f"why:  {clean(check.why)}"] if check.why else []
+            lines += [f"fix:  {_advice(check)}"] if check.todo else []
+            lines += [f"  {step}" for step in _remediation_steps(check)]
+    return [*lines, "Use -v to show causes and remediations."] if others and not wide else lines
 
 
 # -- Plan --
@@ -275,7 +301,8 @@ def describe_checks(checks: Sequence[Check]) -> Iterator[tuple[str, str, list[st
     """
     for verdict, label in ((REFUSED, "REFUSED"), (WARN, "warn")):
         for check in (candidate for candidate in checks if candidate.verdict == verdict):
-            yield verdict, f"{label} {check.id}: {_describe_check(check)}", _remediation_steps(check)
+            quotes = [f"# {line}" for line in _evidence_lines(check)]
+            yield verdict, f"{label} {check.id}: {_describe_check(check)}", [*quotes, *_remediation_steps(check)]
     passed = dict.fromkeys(check.id for check in checks if check.verdict == OK)
     if passed:
         yield OK, f"ok {', '.join(passed)}", []
@@ -293,6 +320,11 @@ def check_lines(checks: Sequence[Check]) -> list[str]:
 
 _VERDICT_LABELS = {OK: "ok", REFUSED: "NO"}
 _VERDICT_ORDER = (REFUSED, WARN, OK)
+
+
+def go_conditions(checks: Iterable[Check]) -> list[str]:
+    """Return the conditions that the warnings among ``checks`` add to the verdict GO, as "if" clauses."""
+    return list(dict.fromkeys(_GO_CONDITIONS[check.id] for check in checks if check.id in _GO_CONDITIONS))
 
 
 def format_checklist(
@@ -325,5 +357,5 @@ def format_checklist(
         lines.append(
             f"{label:<5}{check.id:<12} {told(_describe_check(check if is_detailed else replace(check, why='')))}"
         )
-        lines += [f"{'':<5}{step}" for step in _remediation_steps(check) if is_detailed]
+        lines += [f"{'':<5}{line}" for line in (*_evidence_lines(check), *_remediation_steps(check)) if is_detailed]
     return "\n".join(lines)

@@ -24,6 +24,8 @@ _COMMAND = re.compile(
 """Matches a command within a sentence, which must not be split across lines."""
 _PROSE = re.compile(r"(?:warning  |problem  |warn |ok   |NO   )|([A-Za-z ]{1,10}: +)?(?!.*  )\S")
 """Matches the start or the label of a prose line. Table rows and indented commands do not match."""
+_ADVICE_LABELS = ("next: ", "fix:  ")
+_ADVICE_INDENT = " " * len(_ADVICE_LABELS[0])
 
 
 def wrap_if_prose(line: str) -> list[str]:
@@ -31,7 +33,21 @@ def wrap_if_prose(line: str) -> list[str]:
     match = _PROSE.match(line)
     if len(line) <= WIDTH or match is None:
         return [line]
+    if line.startswith(_ADVICE_LABELS):
+        return _wrap_advice(line)
     return wrap_text(line, other=" " * len(match[1] or "      "))
+
+
+def _wrap_advice(line: str) -> list[str]:
+    """Wrap a line of advice, and put each command that it introduces with a colon on its own line."""
+    label, text = line[: len(_ADVICE_INDENT)], line[len(_ADVICE_INDENT) :]
+    lines, position = [], 0
+    for match in _COMMAND.finditer(text):
+        if text[: match.start()].endswith(": ") and not text.startswith((" (", ")"), match.end()):
+            lines += [*wrap_text(text[position : match.start()].strip(" ;,."), label), f"{_ADVICE_INDENT}  {match[0]}"]
+            label, position = _ADVICE_INDENT, match.end()
+    rest = text[position:].lstrip(" ;,.")
+    return [*lines, *wrap_text(rest, label)] if rest else lines
 
 
 def wrap_text(text: str, label: str = "", other: str | None = None, width: int = WIDTH) -> list[str]:

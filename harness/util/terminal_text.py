@@ -11,11 +11,18 @@ import html
 import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
+_MARKERS = str.maketrans("\ue000\ue001\ue002\ue003", "<> $")
+"""The private-use characters that stand for ``<``, ``>``, a space and ``$`` while a runbook is parsed."""
+
 
 def printable(text: str) -> str:
-    """Escape the non-printable characters in ``text``, such as ESC. Spaces are preserved."""
+    """Escape the non-printable characters in ``text``, such as ESC. Spaces are preserved.
+
+    Internal markers are replaced with the characters that the user wrote.
+    """
     if text.isprintable():
         return text
+    text = text.translate(_MARKERS)
     return "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)
 
 

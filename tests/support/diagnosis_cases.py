@@ -18,6 +18,8 @@ from harness.cluster import (
     Report,
     ServerEntry,
 )
+from harness.cluster._evidence import Certificate, Evidence
+from harness.cluster._log_lines import parse_log_line
 from harness.cluster.addresses import raft_address
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
@@ -53,6 +55,17 @@ def with_last_contact(cluster: Cluster, reporter: str, **ago: int) -> Cluster:
     for database in DATABASES:
         change(cluster, database, reporter, edit)
     return cluster
+
+
+def with_log_line(line: str, age: float | None) -> Situation:
+    view = healthy(3).view()
+    pod = view.central_pod(C)
+    assert pod is not None
+    return replace(view, evidence=(Evidence(parse_log_line(line), pod.name, "log.txt, line 2", age),)), {}
+
+
+def with_certificate(seconds_left: float) -> Situation:
+    return replace(healthy(3).view(), certificates=(Certificate("cert on a node", "a date", seconds_left),)), {}
 
 
 def with_symptom(kind: SymptomKind, cluster: Cluster | None = None) -> Situation:
@@ -397,6 +410,9 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "no-northd": lambda: situation(with_pod_node_ips(healthy(3), THREE[:21], THREE[:21], THREE[11:])),
     "file-check-failed": lambda: with_rejected_file(C),
     "second-network": lambda: with_symptom(SymptomKind.SECOND_NETWORK, unsupported_cluster()),
+    "certificate-expired": lambda: with_certificate(-5),
+    "recent-error": lambda: with_log_line("ovsdb-server: fsync failed", 20),
+    "possible-error": lambda: with_log_line("ovsdb-server: fsync failed", None),
     "northd-failure": lambda: with_symptom(SymptomKind.NORTHD_FAILURE),
     "stale-client": lambda: with_symptom(SymptomKind.STALE_DATA),
     "leader-label": lambda: with_sb_leader_label(C),
@@ -493,6 +509,9 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "no-northd": (lambda: situation(with_pod_node_ips(healthy(3), THREE[:21], THREE, THREE[11:])), ""),
     "file-check-failed": (lambda: with_symptom(SymptomKind.UNVERIFIED_FILE), "file-not-verified"),
     "second-network": (lambda: situation(unsupported_cluster()), "unsupported-mode"),
+    "certificate-expired": (lambda: with_certificate(86_400), ""),
+    "recent-error": (lambda: with_log_line("ovsdb-server: fsync failed", None), "possible-error"),
+    "possible-error": (lambda: with_log_line("ovsdb-client: receive failed (Connection reset by peer)", 20), ""),
     "northd-failure": (lambda: with_symptom(SymptomKind.STALE_DATA), "stale-client"),
     "stale-client": (lambda: with_symptom(SymptomKind.NORTHD_FAILURE), "northd-failure"),
     "leader-label": (lambda: with_sb_leader_label(A), ""),

@@ -10,6 +10,7 @@ from typing import NamedTuple, TypeVar
 from harness.addons.pasted import kubectl_tables as tables
 from harness.addons.pasted import line_facts as details
 from harness.addons.pasted import node_files, outage_facts
+from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.pasted.file_checks import FileCheck, find_file_checks
@@ -107,6 +108,7 @@ class PastedFacts:
     """
     logs: list[LogLine] = field(default_factory=list)
     pod_logs: list[outage_facts.PastedLog] = field(default_factory=list)
+    evidence: EvidenceFinder = field(default_factory=EvidenceFinder)
     node_reports: list[node_files.NodeReport] = field(default_factory=list)
     without_container: list[str] = field(default_factory=list)
     """The pods in which an exec failed because the container was not running."""
@@ -216,8 +218,10 @@ def _read_outage_facts(
         log, rest = collected
         facts.pod_logs += outage_facts.find_pod_logs(log, command)
         facts.logs += log_lines(log, command.pod)
+        facts.evidence.read(log, command)
         return rest, ParsedCommand()
     facts.pod_logs += outage_facts.find_pod_logs(section, command)
+    facts.evidence.read(section, command)
     if outage_facts.has_no_container(section, command):
         facts.without_container.append(command.pod)
     return section, command

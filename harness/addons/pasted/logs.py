@@ -1,4 +1,4 @@
-"""Interpret log lines of ovsdb-server and ovn-central. Logs describe the past, so plans are not based on them."""
+"""Interpret well-known log lines of ovsdb-server and ovn-central. :mod:`._evidence` rates all other lines."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
+from harness.cluster._log_lines import MEANINGS as _MEANINGS
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,72 +25,6 @@ class LogLine:
     pod: str = ""
 
 
-_MEANINGS = (
-    (
-        (
-            "attempts to truncate log",
-            "advances commit index to",
-            "detected database corruption",
-            "error reading record",
-            "Parsing raft header failed",
-            "is corrupted, ",
-            "failed to get live cluster ID for ",
-        ),
-        "a database file is damaged",
-        "damaged-file",
-    ),
-    (("No space left on device",), "a disk was full", "disk-full"),
-    (
-        ("server left the cluster", "server has left the cluster", "not found in server list"),
-        "a kicked server tried to start with its old files",
-        "kicked-server",
-    ),
-    (
-        ("not in env NODE_IPS",),
-        "an ovn-central pod cannot start, because its node's address is not in NODE_IPS",
-        "not-in-node-ips",
-    ),
-    (
-        ("removing db file ", "cluster may have incomplete membership"),
-        "a leader deleted its database, because there were fewer members than NODE_IPS lists",
-        "VERSION",
-    ),
-    (("failed: wrong cluster ",), "servers with different cluster IDs tried to connect", "second-cluster"),
-    (
-        ("found another ovn-nb leader at ", "found another ovn-sb leader at ", "conflicting live cluster IDs "),
-        "a database was split into two clusters, each with its own leader",
-        "second-cluster",
-    ),
-    (("certificate expired",), "a TLS certificate has expired, so new connections fail", "tls-rotation"),
-    (("certificate verify failed",), "servers rejected each other's certificates", "tls-rotation"),
-    (
-        ("failed to load client certificates", "must be configured to use SSL"),
-        "a server cannot load its certificates, because the Secret kube-ovn-tls is missing or not mounted",
-        "tls-missing",
-    ),
-    (
-        ("misrouted message (addressed to ",),
-        "a server has lost its files, and its peers still use its old server ID",
-        "GHOST",
-    ),
-    (("ovsdb-client: failed to connect to ",), "a database server is down or unresponsive", "ALIVE"),
-    (
-        (
-            "timeout expired, starting election",
-            "disconnected from cluster; trying another server",
-            "ignoring vote request received after only ",
-        ),
-        "a server lost contact with the leader",
-        "LEADER",
-    ),
-    (
-        ("Unreasonably long ",),
-        "a process was blocked by a slow disk or a lack of CPU, which can cause elections if it is a database server",
-        "LEADER",
-    ),
-    (("clustered database server has stale data",), "a client rejected a server's data as stale", "stale-client"),
-)
-"""Log phrases with their meaning and finding ID, with the most informative first."""
 _LOGGED = re.compile(
     r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
     r"^(?:ovn db file|conflicting live|failed to get live) |^Unreasonably long \d+ms |SSL routines:"

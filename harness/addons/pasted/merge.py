@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.addons.pasted import server_reports as members
+from harness.addons.pasted._evidence import ResolvedEvidence
 from harness.addons.pasted._failed_requests import report_failed_queries
 from harness.addons.pasted.command_effects import NODES
 from harness.addons.pasted.facts import PastedFacts
@@ -105,8 +106,10 @@ def merge_facts(
     reports, symptoms = apply_file_checks(reports, found.file_checks, found.answers, place)
     symptoms += [*second_network, *resolve_symptoms(found.symptoms, found.answers, place)]
     logs = list(resolve_pod_logs(found.pod_logs, place))
-    if reports and all(report.status is None for report in reports):
-        found = _without_lines(found, {source for log, _ in logs for source in log.sources})
+    evidence = _resolve_evidence(found, listed)
+    explained = {(source.name, source.line) for log, _ in logs for source in log.sources}
+    is_outage = reports and all(report.status is None for report in reports)
+    found = _without_lines(found, evidence.rated | explained if is_outage else evidence.rated)
     order = addresses
     # Infer NODE_IPS if it is unknown, but not if the input shows that it is empty.
     if not order and () not in [item for _, item in found.node_ips[-1:]]:
@@ -163,25 +166,45 @@ def merge_facts(
         logs=tuple(PodLog(node, log.failures) for log, node in logs),
         from_input=True,
         symptoms=tuple(symptoms),
+        evidence=evidence.current,
+        certificates=evidence.certificates,
     )
     listings = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in found.files)
     files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
-    unread = _unused_input(view, found, inferred, without_address, remarks.earlier)
+    unread = (*_unused_input(view, found, inferred, without_address, remarks.earlier), *_describe_old_lines(evidence))
     assumptions = list(_describe_assumptions(view, found))
     if not named:
         assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
     return KnownCluster(view, tuple(assumptions), files or None, tuple(unread))
 
 
-def _without_lines(facts: PastedFacts, sources: Collection[InputLocation]) -> PastedFacts:
-    """Return ``facts`` without the fault lines and log lines at the locations ``sources``.
+def _resolve_evidence(facts: PastedFacts, listed: Sequence[PodRow]) -> ResolvedEvidence:
+    """Date the abnormal messages in the input."""
+    # The times in ``listed`` are already relative, but log lines have absolute times.
+    since = {row.pod.name: row.pod.ready_since for listing in facts.pods for row in listing.rows if row.since_1970}
+    rows = [replace(row, pod=replace(row.pod, ready_since=since.get(row.pod.name))) for row in listed]
+    sources = [*(item.source for item in facts.symptoms), *(item.source for item in facts.file_checks)]
+    return facts.evidence.resolve(rows, frozenset((source.name, source.line) for source in sources))
 
-    A finding already reports these lines as the cause of an outage, so they must not be reported twice.
+
+def _describe_old_lines(evidence: ResolvedEvidence) -> Iterator[Unread]:
+    """Yield one entry for all abnormal messages that are known to be old."""
+    for source, message in evidence.old[-1:]:
+        more = f" (and {count_noun(len(evidence.old) - 1, 'other message')})" * (len(evidence.old) > 1)
+        yield Unread(source.name, source.line, message.text, f"this message is old{more}")
+
+
+def _without_lines(facts: PastedFacts, locations: Collection[tuple[str, int]]) -> PastedFacts:
+    """Return ``facts`` without the fault lines and log lines at ``locations``, which are (input, line) pairs.
+
+    These lines are already evidence or the cause of an outage, so they must not be reported twice.
     """
+    names = {name for name, _ in locations}
     return replace(
         facts,
-        troubles=[item for item in facts.troubles if item.source not in sources],
-        logs=[item for item in facts.logs if item.source not in sources],
+        troubles=[item for item in facts.troubles if (item.source.name, item.source.line) not in locations],
+        logs=[item for item in facts.logs if (item.source.name, item.source.line) not in locations],
+        strangers=[item for item in facts.strangers if item[0] not in names],
     )
 
 

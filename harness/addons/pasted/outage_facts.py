@@ -14,6 +14,7 @@ from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.start_failure import StartFailure, find_start_failures
 
 _COLLECTED_LINES = re.compile(r"(?:log: ?.*(?:\n|\Z))+")
+_COLLECTED_COMMAND = re.compile(r" logs | tail |go-template=")
 _NO_CONTAINER = ("CrashLoopBackOff", "Error", "Completed", "OOMKilled", "RunContainerError", "CreateContainerError")
 """The pod statuses that show that the container has exited or could not be started."""
 _LOG_COMMAND = re.compile(r"\b(?:logs|stern)\b")
@@ -44,21 +45,28 @@ def split_collected_log(section: CommandSection) -> tuple[CommandSection, Comman
     Return None if the section is not such a log. The log is separated because it can quote commands of the start
     script, which must not be mistaken for commands that an operator ran.
     """
-    if " logs " not in section.command or (match := _COLLECTED_LINES.match(section.text)) is None:
+    if not _COLLECTED_COMMAND.search(section.command) or (match := _COLLECTED_LINES.match(section.text)) is None:
         return None
     rest = replace(section, command="", line=section.line + match[0].count("\n"), text=section.text[match.end() :])
     return replace(section, text=re.sub(r"(?m)^log: ?", "", match[0])), rest
 
 
-def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[PastedLog]:
-    """Yield the startup failures in ``section``, as one log for each ovn-central pod.
+def is_runtime_log_command(command: str) -> bool:
+    """Return whether ``command`` prints a container's log on its node. The container may be any container."""
+    return _RUNTIME_LOG_COMMAND.search(command) is not None
 
-    A container log without failures is also yielded, so that ovnswap does not ask the user for that log again.
-    """
-    is_container_log = _LOG_COMMAND.search(section.command) is not None and CENTRAL in section.command
-    is_other_log = _LOG_FILE.search(section.command) or _RUNTIME_LOG_COMMAND.search(section.command)
-    if section.command and not (is_container_log or is_other_log):
-        return
+
+def is_log_command(command: str) -> bool:
+    """Return whether ``command`` prints the log of an ovn-central container or of a database server."""
+    return _is_container_log(command) or _LOG_FILE.search(command) is not None
+
+
+def _is_container_log(command: str) -> bool:
+    return _LOG_COMMAND.search(command) is not None and CENTRAL in command
+
+
+def split_by_pod(section: CommandSection, command: ParsedCommand) -> dict[str, list[tuple[int, str]]]:
+    """Return the numbered lines of ``section`` by the name of the pod that logged them, or by "" if it is unknown."""
     current = "" if is_loop(section.command) else command.pod
     lines: dict[str, list[tuple[int, str]]] = {}
     for number, line in section.lines():
@@ -69,7 +77,20 @@ def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[P
             lines.setdefault(prefix[1], []).append((number, line[prefix.end() :]))
         elif line.strip():
             lines.setdefault(current, []).append((number, line))
-    for pod, own in (lines or {current: []}).items():
+    return lines or {current: []}
+
+
+def find_pod_logs(section: CommandSection, command: ParsedCommand) -> Iterator[PastedLog]:
+    """Yield the startup failures in ``section``, as one log for each ovn-central pod.
+
+    A container log without failures is also yielded, so that ovnswap does not ask the user for that log again.
+    """
+    is_container_log = _is_container_log(section.command)
+    is_other_log = _LOG_FILE.search(section.command) or _RUNTIME_LOG_COMMAND.search(section.command)
+    if section.command and not (is_container_log or is_other_log):
+        return
+    lines = split_by_pod(section, command)
+    for pod, own in lines.items():
         failed = [(number, line) for number, line in own if find_start_failures(line)]
         # A log without a pod name is later taken to apply to every pod. If other logs here have names, unnamed lines
         # without a failure are only stray text, so do not yield them.

@@ -34,7 +34,7 @@ from harness.procedures.planning._step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
 from harness.rehearsal import receipt
 from harness.rehearsal.durations import estimate_durations, format_minutes
-from harness.report.text import format_checklist
+from harness.report.text import format_checklist, go_conditions
 from harness.report.wording import format_lowest_tolerance
 
 if TYPE_CHECKING:
@@ -125,6 +125,8 @@ def _check(
     caveat = " if every server's storage is healthy" if storage.detect_unqueried_storage.detect(snapshot.view) else ""
     if between.detect_unrecognized_input.detect(snapshot.view):
         caveat += f"{' and' * bool(caveat)} if the unrecognized input line is harmless"
+    for condition in go_conditions(checks):
+        caveat += f"{' and' * bool(caveat)} {condition}"
     if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
         caveat += f"{' and' * bool(caveat)} if the steps are safe (they were not simulated)"
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"

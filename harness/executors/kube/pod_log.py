@@ -18,16 +18,23 @@ MAX_BYTES = 64 * 1024
 
 
 def read_previous(api: ApiServerClient, container: ContainerRef, lines: int) -> Reply:
-    """Return the last ``lines`` lines of the previous container's log, or a failed reply with the cause.
+    """Return the last ``lines`` lines of the previous container's log, or a failed reply with the cause."""
+    return _read(api, container, lines, previous=True)
 
-    The log only helps with diagnosis, so the request is sent once and never raises.
-    """
+
+def read_current(api: ApiServerClient, container: ContainerRef, lines: int) -> Reply:
+    """Return the last ``lines`` lines of the current container's log, or a failed reply with the cause."""
+    return _read(api, container, lines, previous=False)
+
+
+def _read(api: ApiServerClient, container: ContainerRef, lines: int, *, previous: bool) -> Reply:
+    """Request a log once, and never raise, because the log only helps with diagnosis."""
     try:
         response = client.CoreV1Api(api.client()).read_namespaced_pod_log(
             container.pod,
             container.namespace,
             container=container.container,
-            previous=True,
+            previous=previous,
             tail_lines=lines,
             limit_bytes=MAX_BYTES,
             _preload_content=False,

@@ -79,7 +79,9 @@ def test_status_reports_cause_from_logs_of_crashed_pods(lab: Lab) -> None:
     crash_all_pods(lab)
     result = ovnswap("status", "--exit-code", *options)
     assert result.exit_code == ExitCode.REFUSED, result.output
-    assert mentions(result.stdout.splitlines()[0], "down", "disk", "full", *SPEC.node_names())
+    problem, cause, *_ = result.stdout.splitlines()
+    assert mentions(problem, "down")
+    assert mentions(cause, "disk", "full", *SPEC.node_names())
     assert not was_log_refused(lab)
     assert "ovnswap-logs" not in result.output
 

@@ -40,6 +40,10 @@ exit 1
 cat "$POD/${2##*/}.error" >&2
 exit 1
 """,
+    "tail": """#!/bin/sh
+case $3 in /var/log/ovn/*) set -- "$1" "$2" "$POD/${3##*/}" ;; esac
+PATH=${PATH#*:} exec tail "$@"
+""",
     "ovsdb-server": '#!/bin/sh\nexec cat "$POD/release"\n',
 }
 

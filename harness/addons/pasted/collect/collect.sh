@@ -5,7 +5,7 @@
 #   --context NAME   the kubeconfig context (default: the current context)
 #   --redact         replace names and IP addresses with consistent placeholders
 #
-# This script is read-only. It does not read Secrets, and saves only the object fields that are listed below.
+# This script is read-only. It does not read Secrets or private keys, and saves only the object fields listed below.
 
 namespace=
 context=
@@ -133,6 +133,16 @@ for name in nb:OVN_Northbound sb:OVN_Southbound; do
 done
 run ls -lnA /etc/ovn || echo "ls: failed with exit code $?"
 run ovsdb-server --version
+for name in nb sb; do # Errors are selected separately, so that frequent warnings cannot displace them.
+  file=/var/log/ovn/ovsdb-server-$name.log
+  found=$(for level in WARN "(ERR|EMER)"; do
+    tail -n 1000 "$file" 2>/dev/null | grep -E "[|]$level[|]" | tail -n 40
+  done | sort | cut -c 1-400 | sed "s/^/log: /")
+  [ -z "$found" ] || printf "%s\n" "$ $lead tail -n 1000 $file" "$found"
+done
+[ "${ENABLE_SSL:-false}" = false ] || for name in cert cacert; do
+  run openssl x509 -noout -enddate -in /var/run/tls/$name
+done
 true
 '
 
@@ -169,6 +179,19 @@ logs() {
   typed="kubectl -n $namespace logs $1 -c ovn-central --tail=40${2:+ $2}"
   printf '$ %s\n' "$typed"
   within "$patience" -n "$namespace" logs "$1" -c ovn-central --tail=40 ${2:+"$2"} 2>&1 | cut -c 1-400 | sed 's/^/log: /'
+}
+
+# messages POD: print why Kubernetes has not started or has stopped a pod. This free text is kept out of the JSON.
+messages() {
+  text=$(kube -n "$namespace" get pod --field-selector "metadata.name=$1" -o go-template='{{range .items}}
+{{with .status.message}}{{.}}{{end}}
+{{range .status.conditions}}{{if eq .type "PodScheduled"}}{{with .message}}not scheduled: {{.}}{{end}}{{end}}{{end}}
+{{range .status.containerStatuses}}
+{{with .state.waiting}}{{if eq (or .reason "") "CrashLoopBackOff"}}{{else}}{{with .message}}{{.}}{{end}}{{end}}{{end}}
+{{with .state.terminated}}{{with .message}}{{.}}{{end}}{{end}}
+{{with .lastState.terminated}}{{with .message}}{{.}}{{end}}{{end}}
+{{end}}{{end}}' 2>/dev/null | grep . | tail -n 10 | cut -c 1-400 | sed 's/^/log: /')
+  [ -z "$text" ] || printf '%s\n' "$ kubectl -n $namespace get pod $1 -o go-template=MESSAGES" "$text"
 }
 
 # -- Redaction -------------------------------------------------------------------------------------------------------
@@ -265,10 +288,13 @@ BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]]
   why = "error: "
   $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|no such host|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
 }
-/^log: / { # Keep only the name of the database and the phrase that gives the cause.
-  why = match($0, /ovn[ns]b_db[.]db/) ? substr($0, RSTART, RLENGTH) ": " : ""
-  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+/)) next
-  $0 = "log: " why substr($0, RSTART, RLENGTH)
+/^log: / { # Keep only the time, the level, the name of the database and the phrase that gives the cause.
+  if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next
+  why = match($0, /[0-9-]+T[0-9:.]+Z[|][0-9]+[|][A-Za-z0-9_()]+[|][A-Z]+[|]/) ? substr($0, RSTART, RLENGTH) : ""
+  if (match($0, /ovn[ns]b_db[.]db/)) why = why substr($0, RSTART, RLENGTH) ": "
+  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate expired|certificate verify failed/))
+    match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container/)
+  $0 = "log: " why (RSTART ? substr($0, RSTART, RLENGTH) : "(redacted)")
 }
 /^hostname: / { note($2, "node") }
 /^[-dlcbps][-r][-w][-x]/ { $0 = $1 " " $2 " 0 0 " $5 " " $6 " " $7 " " $8 " " ($9 ~ /^\.?ovn[ns]b/ ? $9 : "other") }
@@ -345,7 +371,7 @@ collect() { # Print the body of the cluster file.
   apps=$(printf '%s\n' ovn-central kube-ovn-controller ovs $apps | sort -u | tr '\n' ',')
   pods=$(get "$common pod-template-hash controller-revision-hash annotations deletionTimestamp nodeName phase podIP
     ovn-nb-leader ovn-sb-leader controller.kubernetes.io/pod-deletion-cost lastTransitionTime containerStatuses restartCount ready
-    state running waiting terminated" -n "$namespace" pod -l "app in (${apps%,})")
+    state running waiting terminated lastState exitCode finishedAt" -n "$namespace" pod -l "app in (${apps%,})")
   printf '%s\n' "$pods"
 
   for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep '"phase":"Running"' |
@@ -362,6 +388,9 @@ collect() { # Print the body of the cluster file.
   name='s/.*},"name":"\([^"]*\)","namespace".*/\1/p'
   for pod in $(printf '%s\n' "$failing" | grep '"restartCount":[1-9]' | sed -n "$name"); do logs "$pod" --previous; done
   for pod in $(printf '%s\n' "$failing" | sed -n "$name"); do logs "$pod"; done
+  for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep -v '"ready":true' | sed -n "$name"); do
+    messages "$pod"
+  done
   return 0
 }
 

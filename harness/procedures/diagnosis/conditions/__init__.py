@@ -5,6 +5,7 @@
 """
 
 from harness.procedures.diagnosis.base import Condition
+from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
     _wrong_values,
     access,
@@ -31,7 +32,7 @@ CATALOGUE: tuple[Condition, ...] = (
         majority.detect_permanent_quorum_loss,
         outside.detect_second_cluster,
     ),
-    *(outage.detect_missing_tls, outage.detect_all_addresses_changed),
+    *(outage.detect_missing_tls, logged.detect_expired_certificate, outage.detect_all_addresses_changed),
     *(
         majority.detect_unreachable_majority,
         majority.detect_unresponsive_database,
@@ -59,6 +60,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.detect_kicked_server, nb_leader.detect_unlisted_nb_leader),
     *(outside.detect_start_without_files, of_plans.detect_unresponsive_member, nodes.detect_member_not_in_node_ips),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
+    *(logged.detect_recent_error, logged.detect_possible_error),
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
     *(of_plans.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
     *(

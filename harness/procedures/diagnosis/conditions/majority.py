@@ -15,6 +15,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import describe_outage, find_outage_cause
 from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
@@ -183,9 +184,9 @@ def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Ch
     cause, down = find_outage_cause(view, files, unresponsive), describe_outage(unresponsive)
     todo, commands = cause.remediation, cause.commands
     if not pods:
-        seen = f"{down}, because no {CENTRAL} pod is running on any node"
+        seen = with_cause(down, f"no {CENTRAL} pod is running on any node")
     elif cause.description and not any(pod.ready for pod in pods):
-        seen = f"{down}, because {cause.description}"
+        seen = with_cause(down, cause.description)
     elif others and view.unknown:
         seen = (
             f"no {names} server responds on {join_names(nodes) or 'the queried nodes'}, "
@@ -336,7 +337,7 @@ def detect_no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
             )
             statuses = [status for _, status in view.statuses(database)]
             is_down = statuses and all(map(health.is_joining, statuses))
-            seen = f"{describe_outage([database])}, because every responding server is still waiting to join"
+            seen = with_cause(describe_outage([database]), "every responding server is still waiting to join")
             yield replace(check, seen=seen if is_down else check.seen, todo=todo, evidence=evidence)
 
 

@@ -12,6 +12,7 @@ from harness.cluster.preflight import Check
 from harness.cluster.start_failure import FailureCause, StartFailure
 from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.util.phrases import join_names
 
@@ -108,9 +109,9 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report that the databases are down because the servers cannot load their certificates."""
     failures = _find_failures(view, FailureCause.TLS_MISSING)
     if failures and all(view.leader(database) is None for database in DATABASES):
+        nodes = _name_nodes([node for node, _ in failures])
         yield Observation(
-            f"{describe_outage(DATABASES)}, because the TLS certificates are missing on "
-            f"{_name_nodes([node for node, _ in failures])}",
+            with_cause(describe_outage(DATABASES), f"the TLS certificates are missing on {nodes}"),
             "the Secret kube-ovn-tls does not exist or is not mounted",
             f"restore the Secret kube-ovn-tls in the namespace {view.namespace}, and check that {CENTRAL} mounts it at "
             "/var/run/tls. Do not change the database files; the pods restart by themselves within five minutes",
@@ -143,7 +144,7 @@ def detect_all_addresses_changed(view: ClusterView, files: Files) -> Iterator[Ch
         return
     pairs = ", ".join(f"{node}: {host}" for node, host in previous.items())
     yield Observation(
-        f"{describe_outage(DATABASES)}, because every member's node has a new address",
+        with_cause(describe_outage(DATABASES), "every member's node has a new address"),
         "a Raft server cannot change its address, so the members cannot reach each other",
         f"restore the previous addresses ({pairs}); if that is not possible, rebuild the databases at the new "
         "addresses: ovnswap plan recover",

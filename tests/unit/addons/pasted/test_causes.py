@@ -136,9 +136,9 @@ def test_finding_includes_cause_from_log_of_failed_pod() -> None:
     checks = [check for check in find_problems(known) if "ovnswap explain disk-full" in str(check)]
     assert [check.id for check in checks] == ["ALIVE", "ALIVE"]
     assert known.unread == ()
-    assert "disk-full" in str(read(POD_TABLE, f"$ kubectl logs {PODS['ctl-c']}\n{full}", NB, SB).unread), (
-        "the pod is running again, so its log is only a hint"
-    )
+    recovered = read(POD_TABLE, f"$ kubectl logs {PODS['ctl-c']}\n{full}", NB, SB)
+    warnings = [check.id for check in diagnose(recovered.view) if "ovnswap explain disk-full" in check.todo]
+    assert warnings == ["possible-error"], "the pod is running again, and the age of the line is unknown"
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from harness.addons.pasted.logs import _MEANINGS
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
+from harness.procedures.remedies import diagnose
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import NB, POD_TABLE, SB
 
@@ -48,7 +49,7 @@ LOGS |= {
     "conflicting live cluster IDs d0d0 and e0e0 for nb": "second-cluster",
     "failed to get live cluster ID for OVN_Northbound": "damaged-file",
     "ovn db file /etc/ovn/ovnsb_db.db is corrupted, archive it.": "damaged-file",
-    f"{TIMESTAMP}|00009|stream_ssl|WARN|SSL_accept: SSL routines::sslv3 alert certificate expired": "tls-rotation",
+    f"{TIMESTAMP}|00009|stream_ssl|WARN|SSL_accept: sslv3 alert certificate expired": "certificate-expired",
     f"{TIMESTAMP}|00009|timeval|WARN|Unreasonably long 7310ms poll interval (12ms user, 3ms system)": "LEADER",
     f"{TIMESTAMP}|00009|ovsdb_cs|WARN|tcp:10.44.0.21:6642: clustered database server has stale data": "stale-client",
 }
@@ -68,12 +69,14 @@ def test_every_log_pattern_is_tested_and_has_catalogue_entry() -> None:
     assert {name for _, _, name in _MEANINGS} == set(LOGS.values()) <= {condition.id for condition in CATALOGUE}
 
 
-def test_log_pasted_together_with_status_produces_hint() -> None:
+def test_log_pasted_together_with_status_produces_warning() -> None:
     known = read_cluster([Text("now.txt", POD_TABLE + NB + SB), Text("ovn.log", f"{ELECTION_LINE}\n{MISROUTED_LINE}")])
-    [hint] = known.unread
-    assert (hint.name, hint.line) == ("ovn.log", 2)
-    assert "ovnswap explain GHOST" in hint.cause
-    assert hint.text == "... misrouted message (addressed to b1b1 but we're 77aa)"
+    [warning] = [check for check in diagnose(known.view) if check.id == "possible-error"]
+    assert "ovnswap explain GHOST" in warning.todo
+    [quote] = warning.evidence
+    assert quote.startswith("ovn.log, line 2: ")
+    assert quote.endswith("misrouted message (addressed to b1b1 but we're 77aa)")
+    assert not known.unread
 
 
 def test_input_with_only_error_message_is_rejected_and_quoted() -> None:

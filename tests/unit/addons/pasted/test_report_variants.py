@@ -344,8 +344,11 @@ def test_stale_client_is_identified_in_any_log(text: str, program: str) -> None:
             "May 04 11:22:33 ctl-a ovsdb-server[81]: ovs|00041|timeval|WARN|Unreasonably long 812ms poll interval",
             "LEADER",
         ),
-        ("2031-05-04T11:22:33Z|00041|stream_ssl|WARN|SSL_accept: sslv3 alert certificate expired", "tls-rotation"),
-        ("SSL_connect: error:0A000415:SSL routines::sslv3 alert certificate expired", "tls-rotation"),
+        (
+            "2031-05-04T11:22:33Z|00041|stream_ssl|WARN|SSL_accept: sslv3 alert certificate expired",
+            "certificate-expired",
+        ),
+        ("SSL_connect: error:0A000415:SSL routines::sslv3 alert certificate expired", "certificate-expired"),
     ],
 )
 def test_log_line_alone_is_explained(line: str, finding_id: str) -> None:

@@ -129,7 +129,8 @@ def test_each_output_is_requested_only_once(response: str) -> None:
         assert all(expected in command for command in check.commands)
         text += output
     (check,) = findings(text)
-    assert not check.commands
+    assert not find_tag(check.todo, OutputRequest)
+    assert ["kubectl describe pod" in command for command in check.commands] == [True]
 
 
 @pytest.mark.parametrize("holder", NODES)

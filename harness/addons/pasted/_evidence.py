@@ -1,0 +1,154 @@
+"""Find the abnormal log lines, pod messages and certificate dates in pasted or collected input, and date them."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import NamedTuple
+
+from harness.addons.pasted._pod_descriptions import find_described_messages
+from harness.addons.pasted.kubectl_tables import PodRow
+from harness.addons.pasted.outage_facts import is_log_command, is_runtime_log_command, split_by_pod
+from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
+from harness.cluster import CENTRAL
+from harness.cluster._evidence import (
+    FAILING_POD_SECONDS,
+    Certificate,
+    Evidence,
+    drop_repetitions,
+    is_old,
+    parse_certificate,
+)
+from harness.cluster._log_lines import Message, Severity, has_log_level, parse_log_line
+
+_CERTIFICATE_COMMAND = re.compile(r"/var/run/tls/|kube-ovn-tls")
+_SERVER_LOG_FILE = re.compile(r"(?:ovsdb-server-\S*|ovn-northd)\.log")
+_PROGRAM_ERROR = re.compile(r"ovsdb-server: |ovn-northd: |/kube-ovn/\S+: line \d+: |/usr/share/\S+: line \d+: ")
+"""The start of a line that is known to come from ovn-central's log, even if the input does not show the command."""
+
+
+class _Origin(Enum):
+    CONTAINER_LOG = auto()
+    LOG_FILE = auto()
+    """A file on the node, which also has the lines of earlier pods."""
+    KUBERNETES = auto()
+    EVENT = auto()
+
+
+class _Found(NamedTuple):
+    """A message of the input. ``newest`` is the time of the newest line in the same log, if any line has a time."""
+
+    message: Message
+    source: InputLocation
+    pod: str
+    origin: _Origin
+    newest: float | None = None
+
+
+class ResolvedEvidence(NamedTuple):
+    """The evidence in the input.
+
+    ``old`` has the abnormal lines that are known to be old. ``rated`` has the locations of all lines that were rated,
+    so that other parsers do not report them again.
+    """
+
+    current: tuple[Evidence, ...]
+    old: tuple[tuple[InputLocation, Message], ...]
+    certificates: tuple[Certificate, ...]
+    rated: frozenset[tuple[str, int]]
+
+
+@dataclass(slots=True)
+class EvidenceFinder:
+    """A collector of the evidence in all inputs. Ages are computed last, because any input may show the time."""
+
+    _found: list[_Found] = field(default_factory=list)
+    _certificate_outputs: list[CommandSection] = field(default_factory=list)
+    _times: list[float] = field(default_factory=list)
+
+    def read(self, section: CommandSection, command: ParsedCommand) -> None:
+        """Record the evidence in the output of one command."""
+        # The time of a section without a command may be that of an old log's first line, so it is not the present.
+        if section.command and section.at is not None:
+            self._times.append(section.at)
+        if _CERTIFICATE_COMMAND.search(section.command):
+            self._certificate_outputs.append(section)
+        for item in find_described_messages(section, command):
+            origin = _Origin.EVENT if item.is_event else _Origin.KUBERNETES
+            self._found.append(_Found(item.message, section.source(item.line), item.pod, origin))
+        self._found += _read_log(section, command)
+
+    def resolve(self, rows: Sequence[PodRow], reported: frozenset[tuple[str, int]]) -> ResolvedEvidence:
+        """Date the evidence, and separate what is known to be old.
+
+        ``rows`` are the pods, with their original times. ``reported`` has the locations of the lines that have their
+        own findings. Such a line is included only if it is a recent error, or if its pod is not Ready.
+        """
+        now = max(self._times, default=None)
+        pods = {row.pod.name: row for row in rows if row.pod.app == CENTRAL}
+        statuses = [
+            _Found(message, row.source, name, _Origin.KUBERNETES)
+            for name, row in pods.items()
+            for message in row.pod.messages
+        ]
+        current, old = [], []
+        for item in (*statuses, *self._found):
+            row = pods.get(item.pod)
+            age = now - item.message.at if now is not None and item.message.at is not None else None
+            evidence = Evidence(item.message, item.pod if row is not None else "", str(item.source), age)
+            is_failing = row is not None and not row.pod.ready
+            if not _is_known_to_be_old(item, now, row):
+                if is_failing or evidence.is_recent or (item.source.name, item.source.line) not in reported:
+                    current.append(evidence)
+            elif item.message.severity >= Severity.WARNING:
+                old.append((item.source, item.message))
+        rated = frozenset((item.source.name, item.source.line) for item in self._found)
+        return ResolvedEvidence(drop_repetitions(current), tuple(old), self._parse_certificates(now), rated)
+
+    def _parse_certificates(self, now: float | None) -> tuple[Certificate, ...]:
+        """Return the certificates. The last output of a repeated command takes precedence, as after a renewal."""
+        present = max(now or 0.0, time.time())  # The change takes place now, even if the input is older.
+        by_command = {
+            section.command: certificate
+            for section in self._certificate_outputs
+            if (certificate := parse_certificate(section.text, str(section.source()), present)) is not None
+        }
+        return tuple(by_command.values())
+
+
+def _is_known_to_be_old(item: _Found, now: float | None, row: PodRow | None) -> bool:
+    """Return whether ``item`` is old. Without the current time, its log's newest line gives a minimum age."""
+    if item.origin is _Origin.EVENT:  # An event reports why a pod does not start, so it is old once the pod is Ready.
+        return row is None or row.pod.ready
+    reference = now if now is not None else item.newest
+    if item.message.at is None or reference is None:
+        return False
+    age = reference - item.message.at
+    if row is not None and not row.pod.ready:
+        # The last container's output and termination explain a failing pod, however long ago it stopped.
+        return item.origin is _Origin.LOG_FILE and is_old(age, limit=FAILING_POD_SECONDS)
+    since = row.pod.ready_since if row is not None and row.since_1970 else None
+    # A termination always precedes the time at which its pod became Ready again.
+    return is_old(age, reference - since if since is not None and item.origin is not _Origin.KUBERNETES else None)
+
+
+def _read_log(section: CommandSection, command: ParsedCommand) -> Iterator[_Found]:
+    """Yield the lines of ``section`` that come from ovn-central, and well-known fault lines from any other log."""
+    is_file = _SERVER_LOG_FILE.search(section.command) is not None
+    is_own_log = is_file or is_log_command(section.command)
+    may_be_own_log = is_own_log or not section.command or is_runtime_log_command(section.command)
+    origin = _Origin.LOG_FILE if is_file or not is_own_log else _Origin.CONTAINER_LOG
+    for pod, lines in split_by_pod(section, command).items():
+        candidates = lines if is_own_log else [(number, line) for number, line in lines if _may_be_log_line(line)]
+        messages = [(number, parse_log_line(line)) for number, line in candidates]
+        newest = max((message.at for _, message in messages if message.at is not None), default=None)
+        for number, message in messages:
+            if may_be_own_log or (message.finding_id and message.severity >= Severity.WARNING):
+                yield _Found(message, section.source(number), pod, origin, newest)
+
+
+def _may_be_log_line(line: str) -> bool:
+    return (("|" in line or ".go:" in line) and has_log_level(line)) or _PROGRAM_ERROR.match(line) is not None
