@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, Pod, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, Pod, health
 from harness.cluster.addresses import is_ip, join_list, split_list
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import Check
+from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -44,15 +46,18 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     invalid = [entry for entry in view.node_ips if not is_ip(entry)]
     if not invalid:
         return
-    where = f"deployment/{CENTRAL} -n {word(view.namespace)}"
-    value = (
-        word(f"NODE_IPS={join_list(addresses)}") if (addresses := _infer_addresses(view)) else "NODE_IPS=<ADDRESSES>"
-    )
+    addresses = _infer_addresses(view)
+    value = word(f"NODE_IPS={join_list(addresses)}") if addresses else "NODE_IPS=<ADDRESSES>"
+    todo = "set NODE_IPS to the members' addresses. With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
+    commands: tuple[str, ...] = (f"kubectl set env deployment/{CENTRAL} -n {word(view.namespace)} {value}",)
+    if not addresses and view.from_input and not view.reports:
+        todo = request_output(". It shows the addresses that NODE_IPS must list")
+        commands = (query_all_statuses(Database.NB, view.namespace),)
     yield Observation(
         f"NODE_IPS of deployment/{CENTRAL} contains {invalid[0]!r}, which is not an IP address",
         "a pod cannot start unless NODE_IPS lists its address, and it finds the other members through this list",
-        "set NODE_IPS to the members' addresses. With a chart, also correct MASTER_NODES (masterNodes in chart v2)",
-        (f"kubectl set env {where} {value}",),
+        todo,
+        commands,
         (f"NODE_IPS: {join_list(view.node_ips)!r}",),
         forbids_all=True,
     )

@@ -46,6 +46,12 @@ def test_node_names_in_node_ips_block_plans_and_are_resolved_in_fix(text: str) -
         build_plan_with_remedies(REMOVAL, view, {}.get)
 
 
+def test_fix_for_unresolvable_node_ips_asks_for_members_first() -> None:
+    texts = POD_TABLE, deployment_with("10.44.0.21,10.44.0.22/24,10.44.0.23")
+    assert "cluster/status" in diagnose(read(*texts).view)[0].commands[0]
+    assert diagnose(read(*texts, NB).view)[0].commands[0].endswith("NODE_IPS=10.44.0.21,10.44.0.22,10.44.0.23")
+
+
 def test_fix_for_invalid_node_ips_keeps_value_of_running_pods() -> None:
     first, second, third = names_of(3)
     view = healthy(3).set_env("ovn-central", "NODE_IPS", f"{third},{second},{first}").view()
