@@ -180,7 +180,9 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
 
 
-def wait_for_server_stop(view: ClusterView, pod: str) -> str:
-    """Return a command that waits up to a minute until the nb server in the deleted ``pod`` has stopped."""
-    query = lines.query_status(view, pod, Database.NB)
-    return f"for try in $(seq 60); do {query} >/dev/null 2>&1 || break; sleep 1; done"
+def wait_for_server_stop(view: ClusterView, node: str) -> str:
+    """Return a command that waits up to a minute until the nb server in the terminating pod on ``node`` has stopped."""
+    pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep ' Terminating '"
+    query = lines.query_status(view, _EACH_POD, Database.NB)
+    statuses = f"{pods} | {_select_nodes([node])} | while read -r p rest; do {query}; done"
+    return f"for try in $(seq 60); do {statuses} | grep ^Role: || break; sleep 1; done"

@@ -193,7 +193,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
-            wait = checks.wait_for_server_stop(view, stopping[0].name)
+            wait = checks.wait_for_server_stop(view, stopping[0].node or "")
             yield _describe(rules.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
             yield from transfers
 

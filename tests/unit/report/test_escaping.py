@@ -117,7 +117,7 @@ STUBBED_PROGRAMS = (
 def run(lines: str, where: Path) -> None:
     """Run ``lines`` in bash with every external program stubbed, and check that no payload was executed."""
     lines = re.sub(r" = \d+ \]; do sleep", " != '' ] || true; do sleep", lines)  # Make wait loops end immediately.
-    lines = lines.replace("; do sleep 3; done", "; do break; done")
+    lines = lines.replace("; do sleep 3; done", "; do break; done").replace("seq 60", "seq 1")
     stubs = "kubectl() { [ $1 != get ]; }\n" + "".join(f"{name}() {{ :; }}\n" for name in STUBBED_PROGRAMS)
     done = subprocess.run(["bash", "-c", stubs + lines], cwd=where, capture_output=True, text=True, check=False)
     assert "command not found" not in done.stderr
