@@ -42,6 +42,7 @@ class SimulatedClient:
 
     ``addresses(database)`` returns the server addresses in the clients' OVN_DB_IPS. Its result is cached until
     ``happened()``, which returns the number of Kubernetes events, changes. ``now`` returns the simulated time.
+    New rows appear in sb only while ``is_northd_connected()`` is true.
 
     If started with ``sparing``, the client saves CPU time by skipping writes and reads that are certain to succeed.
     That requires a reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining
@@ -55,7 +56,9 @@ class SimulatedClient:
         now: Callable[[], float],
         addresses: Callable[[Database], tuple[str, ...]],
         happened: Callable[[], int],
+        is_northd_connected: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._is_northd_connected = is_northd_connected
         self._machines = machines
         self._clock = clock
         self._now = now
@@ -141,7 +144,8 @@ class SimulatedClient:
         """Return whether the last write had normal latency, and northd is copying rows on time."""
         # _unseen is in insertion order, so its first row has waited the longest for northd to copy it.
         is_overdue = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > MAX_SB_DELAY
-        return self._nb_latency < MAX_IDLE_LATENCY and self._sb_delay <= MAX_SB_DELAY and not is_overdue
+        is_fast = self._nb_latency < MAX_IDLE_LATENCY and self._sb_delay <= MAX_SB_DELAY
+        return is_fast and not is_overdue and self._is_northd_connected()
 
     def _is_cluster_idle(self) -> bool:
         changes, event_count = self._machines.world.network.changes, self._event_count()
@@ -220,7 +224,7 @@ class SimulatedClient:
             self._last_read_at = self._now()
             self._read_rows(Database.NB)
             rows = self._read_rows(Database.SB)
-            if rows and self._unseen:
+            if rows and self._unseen and self._is_northd_connected():
                 self._record_visible_rows(rows)
         self._clock.call_after(RETRY_DELAY, self._read)
 

@@ -62,7 +62,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         super().__init__(spec, Cluster(self._clock, machines, tape, kubernetes), machines)
         self._northd = Northd(self.machines, self._clock)
         event_count = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
-        self._client = SimulatedClient(self.machines, self._clock, self.now, self._client_addresses, event_count)
+        self._client = SimulatedClient(
+            self.machines, self._clock, self.now, self._client_addresses, event_count, self._is_northd_connected
+        )
         self._journal: JournalReader | None = None
         self._quorum_log = QuorumLog()
         self._cached_view: tuple[tuple[int, int, int], ClusterView] | None = None
@@ -203,6 +205,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     def _machine(self, node: str) -> SimulatedMachine:
         self._cached_view = None  # The caller may be about to change the machine.
         return self.machines.require_machine(node)
+
+    def _is_northd_connected(self) -> bool:
+        return self._northd.is_connected
 
     def _query_leader_flags(self, pod: Pod, on_result: Callable[[LeaderFlags | None], None]) -> None:
         container = self.machines.containers.get(pod.name)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from fake_raft import Process
 from harness.cluster import Database
+from harness.executors.sim._northd_connections import NorthdConnections
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import SecondsClock, SimulatedMachine
 from harness.executors.sim.ovn_central import SimulatedContainer
@@ -30,11 +31,18 @@ class Northd:
 
     An instance whose NODE_IPS lacks the nb leader can still hold the lock. It then copies nothing, and no other
     instance can take over.
+
+    An instance that has lost a leader needs time to reconnect (:attr:`is_connected`). The simulated client sees no
+    new rows in sb during that time. The rows are still sent without that delay, because the order of Raft messages
+    determines how a saved schedule replays.
     """
 
     def __init__(self, machines: SimulatedRuntime, clock: SecondsClock) -> None:
         self._machines = machines
         self._clock = clock
+        self._connections = NorthdConnections(machines)
+        self.is_connected = False
+        """Whether the active instance was connected to the leaders of nb and sb at the last poll."""
         self._holder: SimulatedContainer | None = None
         self._sent: dict[str, float] = {}
         self._done: set[str] = set()
@@ -48,6 +56,7 @@ class Northd:
         """Poll nb now, and again every :data:`POLL_INTERVAL` seconds."""
         if self._idle != self._machines.world.network.changes:
             self._tick()
+        self.is_connected = self._connections.update(self._clock.now(), self._holder)
         self._clock.call_after(POLL_INTERVAL, self.run)
 
     def active(self) -> SimulatedContainer | None:

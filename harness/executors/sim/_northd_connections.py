@@ -1,0 +1,132 @@
+"""A model of how each ovn-northd reconnects to the leaders of nb and sb.
+
+The rules come from OVS: ``reconnect_disconnected`` in lib/reconnect.c, ``jsonrpc_session_reset_backoff`` in
+lib/jsonrpc.c, and ``ovsdb_cs_force_reconnect`` in lib/ovsdb-cs.c.
+
+The model is updated twice per second, so a leadership transfer is normally complete when ovn-northd notices it. A real
+ovn-northd can use up its immediate attempts during that election, which costs another 1 to 3 s.
+"""
+
+from __future__ import annotations
+
+import hashlib
+
+from fake_raft import Process
+from harness.cluster import Database
+from harness.executors.sim.container_runtime import SimulatedRuntime
+from harness.executors.sim.ovn_central import SimulatedContainer
+
+MIN_BACKOFF = 1.0
+MAX_BACKOFF = 8.0
+
+SILENCE_TIMEOUT = 10.0
+"""The seconds after which ovn-northd disconnects from an unresponsive server. This is twice its probe interval."""
+
+
+class Backoff:
+    """The delays between the connection attempts of a client that tries ``addresses`` servers in turn."""
+
+    def __init__(self, addresses: int) -> None:
+        self.delay = 0.0
+        self._addresses = addresses
+        self._free_tries = addresses
+
+    def reset(self) -> None:
+        """Allow one immediate attempt for each address, because the connected server is no longer the leader."""
+        self._free_tries = self._addresses + 1
+
+    def next_delay(self, *, was_established: bool = False) -> float:
+        """Return the seconds until the next attempt, after a failed attempt or the end of a connection."""
+        if self._free_tries > 1:
+            self._free_tries -= 1
+            self.delay = 0.0
+        elif was_established:
+            self.delay = MIN_BACKOFF
+        else:
+            self.delay = min(max(2 * self.delay, MIN_BACKOFF), MAX_BACKOFF)
+        return self.delay
+
+
+class Session:
+    """One ovn-northd's connection to one database. It accepts only the leader."""
+
+    def __init__(self, machines: SimulatedRuntime, container: SimulatedContainer, database: Database, now: float):
+        self.server: Process | None = None
+        """The server that the session is connected to."""
+        self.connected_at = now
+        self.is_usable = False
+        """Whether the session is connected to a leader that responds."""
+        self._machines = machines
+        self._source = container.machine
+        self._target = container.machine
+        self._database = database
+        # OVS shuffles the addresses. The order is derived from the pod's name, so that saved schedules stay valid.
+        prefix = f"{container.pod.name} {database.value} "
+        listed = [address for address in container.pod.env.get("NODE_IPS", "").split(",") if address]
+        self._addresses = sorted(listed, key=lambda address: hashlib.sha256((prefix + address).encode()).digest())
+        self._backoff = Backoff(len(listed))
+        self._attempts = 0
+        self._next_attempt_at = now
+        self._heard_at = now
+
+    def update(self, now: float) -> None:
+        """Notice a lost leader, and make the connection attempts that are due."""
+        if self.server is not None:
+            self._check_connection(self.server, now)
+        while self.server is None and self._addresses and self._next_attempt_at <= now:
+            self._connect(now)
+
+    def _check_connection(self, server: Process, now: float) -> None:
+        responds = not server.paused and self._machines.is_reachable(self._source, self._target)
+        self.is_usable = responds and server.alive and server.is_leader
+        if self.is_usable:
+            self._heard_at = now
+        elif responds or now - self._heard_at >= SILENCE_TIMEOUT:
+            if responds and server.alive:
+                self._backoff.reset()
+            self.server = None
+            self._next_attempt_at = now + self._backoff.next_delay(was_established=True)
+
+    def _connect(self, now: float) -> None:
+        target = self._machines.find_by_address(self._addresses[self._attempts % len(self._addresses)])
+        self._attempts += 1
+        if target is None or not self._machines.is_reachable(self._source, target):
+            self._next_attempt_at += max(MIN_BACKOFF, self._backoff.delay)  # The attempt times out.
+        elif (server := target.server(self._database)) is not None and (server.is_leader or server.paused):
+            # The kernel accepts connections for a paused process, so the session waits for its response.
+            self.server, self._target, self.is_usable = server, target, not server.paused
+            self.connected_at = self._heard_at = now
+            return
+        self._next_attempt_at += self._backoff.next_delay()
+
+
+class NorthdConnections:
+    """The sessions of all running ovn-northd instances."""
+
+    def __init__(self, machines: SimulatedRuntime) -> None:
+        self._machines = machines
+        self._sessions: dict[SimulatedContainer, tuple[Session, Session]] = {}
+
+    def update(self, now: float, preferred: SimulatedContainer | None) -> bool:
+        """Update all sessions, and return whether the instance that holds the lock is connected to both leaders.
+
+        The instance that connected to the leader of sb first holds the lock. In a tie, ``preferred`` gets it.
+        """
+        running = {}
+        holder_rank, is_connected = (float("inf"), True), False
+        for container in self._machines.containers.values():
+            if container.has_exited or not container.northd or container.is_paused:
+                continue
+            nb, sb = running[container] = self._sessions.get(container) or self._open(container, now)
+            nb.update(now)
+            sb.update(now)
+            if sb.is_usable and (rank := (sb.connected_at, container is not preferred)) < holder_rank:
+                holder_rank, is_connected = rank, nb.is_usable
+        self._sessions = running
+        return is_connected
+
+    def _open(self, container: SimulatedContainer, now: float) -> tuple[Session, Session]:
+        return (
+            Session(self._machines, container, Database.NB, now),
+            Session(self._machines, container, Database.SB, now),
+        )
