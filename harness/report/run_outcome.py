@@ -128,7 +128,7 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
         return [f"client:  write stalls were not measured: {clean(reason)}"]
     nb, sb = (len(history.acknowledged(database)) for database in DATABASES)
     stalls = ", ".join(f"{db} {history.longest_stall(db):.1f} s" for db in DATABASES)
-    sb_suffix = "in sb" if isinstance(history, ProbeHistory) else "of them seen in sb"
+    sb_suffix = "copied from nb to sb" if isinstance(history, ProbeHistory) else "of them seen in sb"
     lines = [f"client:  {format_count(nb, 'write')} acknowledged in nb, {sb} {sb_suffix}; longest stall: {stalls}"]
     if end is None:
         return lines

@@ -1,10 +1,15 @@
 """A write probe for real clusters, which measures write stalls and detects lost writes.
 
-The probe increments a counter under the key ``ovnswap`` in the ``external_ids`` of NB_Global and SB_Global. Its
-transactions change nothing else, and it removes the key at the end. That column is reserved for the network management
-system (ovn-nb(5), External IDs), and ovn-controller ignores it (``ovsdb_idl_omit`` in its source). Since OVN 24.03,
-ovn-northd does no work for it either. Older versions recompute all flows after any change, so the probe writes less
-often there.
+The probe increments two counters in NB_Global, both under the key ``ovnswap``, and removes them at the end:
+
+- The counter in ``external_ids`` measures how long nb takes to commit a write. That column is reserved for the network
+  management system (ovn-nb(5), External IDs).
+- The counter in ``options`` measures how long a change in nb takes to reach sb, because ovn-northd copies that column
+  to SB_Global. ovn-kubernetes measures the same with ``options:e2e_timestamp``. ``nb_cfg`` is not used, because every
+  ovn-controller responds to it with a write to sb.
+
+Both are timed inside the pod, so the time to start an exec does not count. Since OVN 24.03, ovn-northd recomputes no
+flows for either key. Older versions recompute all flows after any change, so the probe writes less often there.
 """
 
 from __future__ import annotations
@@ -12,7 +17,7 @@ from __future__ import annotations
 import json
 import re
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -20,6 +25,7 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.client_history import Client, History, Write
 from harness.errors import OvnswapError
 from harness.executor import Capability, LabExecutor, Reply
+from harness.procedures.steps.command_lines import run_on_leader
 from harness.runner.executor_wrapper import ExecutorWrapper
 
 PROBE_KEY = "ovnswap"
@@ -37,12 +43,25 @@ In those releases, each write makes ovn-northd recompute all flows. The multipli
 """
 
 INCREMENTAL_NORTHD_RELEASE = (3, 3)
-"""The OVS release that ships with OVN 24.03, the first release whose ovn-northd ignores the probe's writes."""
+"""The OVS release that ships with OVN 24.03, the first release whose ovn-northd recomputes no flows for the probe."""
 
 WRITE_TIMEOUT = 5
 """The timeout of a write, in seconds. The write is then retried through another member."""
 
 RETRY_DELAY = 0.5
+
+_EXEC_TIMEOUT = WRITE_TIMEOUT + 3.0
+
+_COLUMNS = {Database.NB: "external_ids", Database.SB: "options"}
+"""The column of NB_Global that holds the counter for each database."""
+
+_CLIENT = f"ovsdb-client --timeout={WRITE_TIMEOUT} transact"
+_TIMED_TRANSACTIONS = (
+    f'date +%s.%N; {_CLIENT} "$1" "$2" || exit $?; if [ -n "$3" ]; then {_CLIENT} "$3" "$4" || exit $?; fi; date +%s.%N'
+)
+"""A script that runs one or two transactions, each given as a socket and JSON, and prints the time before and after."""
+
+_COMMAND_NOT_FOUND = 127
 
 PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
@@ -52,8 +71,9 @@ PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 class ProbeHistory(History):
     """The writes of the probe. Stalls are measured as the latency of each write.
 
-    The gaps between writes cannot be used, because the probe pauses on purpose. ``failure_reason`` is the reason why
-    the probe could not write at all.
+    The latency of a write to sb is the time from the start of the write in nb until ovn-northd's copy is in sb. The
+    gaps between writes cannot be used, because the probe pauses on purpose. ``failure_reason`` is the reason why the
+    probe could not write at all.
     """
 
     failure_reason: str = ""
@@ -81,6 +101,8 @@ class WriteProbe(ExecutorWrapper):
         self._check_lock = may_write
         self._view: ClusterView | None = None
         self._writes: dict[Database, list[Write]] = {database: [] for database in DATABASES}
+        self._pod_index = dict.fromkeys(DATABASES, 0)
+        self._has_written = False
         self._started = 0.0
         self._stopped: float | None = None
         self._failure = ""
@@ -137,23 +159,25 @@ class WriteProbe(ExecutorWrapper):
         Each write overwrites one counter, so a stored value of N stands for the writes 1 to N.
         """
         pod = self._pods(database).get(node)
-        reply = self._transact(database, pod, {"op": "select", "columns": ["external_ids"]}) if pod else None
+        reply = self._transact(database, pod, {"op": "select", "columns": [_COLUMNS[database]]}) if pod else None
         if reply is None:
             return None
         match = re.search(rf'"{PROBE_KEY}", *"{re.escape(self._run_id)} (\d+)"', reply)
         return frozenset(map(str, range(1, int(match[1]) + 1))) if match is not None else frozenset()
 
     def remove_key(self) -> list[str]:
-        """Remove the probe's key, and return the manual command for each database in which that failed.
+        """Remove the probe's keys from nb, and return the manual command if that failed.
 
-        Do nothing if the lock was lost, because the new holder now uses the key.
+        ovn-northd then removes its copy from sb. Do nothing if the lock was lost, because the new holder now uses the
+        keys.
         """
-        touched = [database for database in DATABASES if self._writes[database]] if self._has_lock() else []
-        return [
-            f"kubectl ko {database}ctl remove {database.value.upper()}_Global . external_ids {PROBE_KEY}"
-            for database in touched
-            if not any(self._write_value(database, pod, None) for pod in self._pods(database).values())
-        ]
+        if not self._has_written or not self._has_lock():
+            return []
+        removal = {"op": "mutate", "mutations": [_delete_key(column) for column in _COLUMNS.values()]}
+        if any(self._transact(Database.NB, pod, removal) is not None for pod in self._pods(Database.NB).values()):
+            return []
+        commands = (f"remove NB_Global . {column} {PROBE_KEY}" for column in _COLUMNS.values())
+        return [run_on_leader(self._view or self.view(), Database.NB, f"ovn-nbctl {' -- '.join(commands)}")]
 
     def _has_lock(self) -> bool:
         with suppress(OvnswapError):
@@ -162,26 +186,47 @@ class WriteProbe(ExecutorWrapper):
         return False
 
     def _write(self, database: Database, interval: float) -> None:
-        """Increment the counter until the probe stops.
+        """Increment the counter until the probe stops."""
+        while not self._stop_requested.is_set() and not self._failure:
+            self._write_next(database)
+            if not self._failure:
+                self._stop_requested.wait(interval)
+        if self._failure:
+            self._writes[database].clear()
+
+    def _write_next(self, database: Database) -> None:
+        """Write the counter's next value, trying the members in turn until one succeeds, and record the write.
+
+        An attempt that fails early only shows that one pod is unavailable. The write counts as stalled once an attempt
+        has timed out or every member has failed.
 
         No write starts while it is uncertain whether the run still holds its lock. The write would have to wait for the
         lock, and that time would be counted as a database stall.
         """
-        writes, tries = self._writes[database], 0
-        while not self._stop_requested.is_set():
-            if self._has_lock():
-                writes.append(Write(database, str(len(writes) + 1), self.now(), None))
-            while writes and writes[-1].acknowledged is None and not self._stop_requested.is_set():
-                pods = [*self._pods(database).values()] if self._has_lock() else []
-                if pods and self._write_value(database, pods[tries % len(pods)], f"{self._run_id} {writes[-1].row}"):
-                    writes[-1] = replace(writes[-1], acknowledged=self.now())
-                else:
-                    tries += 1
-                    self._stop_requested.wait(RETRY_DELAY)
-                if self._failure:
-                    writes.clear()
-                    return
-            self._stop_requested.wait(interval)
+        if not self._has_lock():
+            return
+        writes = self._writes[database]
+        write = Write(database, str(len(writes) + 1), self.now(), None)
+        is_stalled, failures = False, 0
+        while not self._stop_requested.is_set() and not self._failure:
+            pods = [*self._pods(database).values()] if not failures or self._has_lock() else []
+            started = self.now()
+            seconds = self._attempt(database, pods[self._pod_index[database] % len(pods)], write.row) if pods else None
+            if seconds is not None and is_stalled:
+                writes[-1] = replace(write, acknowledged=started + seconds)
+                return
+            if seconds is not None:
+                writes.append(replace(write, invoked=started, acknowledged=started + seconds))
+                return
+            failures += 1
+            self._pod_index[database] += 1
+            if not is_stalled and (failures >= len(pods) or self.now() - started >= WRITE_TIMEOUT):
+                is_stalled = True
+                writes.append(write)
+            if is_stalled:
+                self._stop_requested.wait(RETRY_DELAY)
+        if failures and not is_stalled:  # The probe has stopped, but a failed attempt may have stored the value.
+            writes.append(replace(write, invoked=self.now()))
 
     def _pods(self, database: Database) -> dict[str, str]:
         """Map each member's node to its pod, based on the latest view. The leader comes first."""
@@ -190,20 +235,40 @@ class WriteProbe(ExecutorWrapper):
         pods = ((node, view.central_pod(node)) for _, node in members)
         return {node: pod.name for node, pod in pods if pod is not None}
 
-    def _write_value(self, database: Database, pod: str, value: str | None) -> bool:
-        """Set the probe's key, or remove it if ``value`` is None. Other keys in the column are preserved."""
-        changes: list[object] = [["external_ids", "delete", ["set", [PROBE_KEY]]]]
-        if value is not None:
-            changes.append(["external_ids", "insert", ["map", [[PROBE_KEY, value]]]])
-        return self._transact(database, pod, {"op": "mutate", "mutations": changes}) is not None
+    def _attempt(self, database: Database, pod: str, row: str) -> float | None:
+        """Set the counter through ``pod``. Return the seconds until ``database`` had the value, or None on failure."""
+        column, entry = _COLUMNS[database], ["map", [[PROBE_KEY, f"{self._run_id} {row}"]]]
+        mutations = [_delete_key(column), [column, "insert", entry]]  # Other keys in the column are preserved.
+        arguments = _transaction(Database.NB, {"op": "mutate", "mutations": mutations})
+        if database is Database.SB:
+            copied = {"where": [[column, "includes", entry]], "columns": [], "until": "!=", "rows": []}
+            arguments += _transaction(Database.SB, {"op": "wait", **copied})
+        self._has_written, started = True, self.now()
+        output = self._exec(pod, ("sh", "-c", _TIMED_TRANSACTIONS, "transact", *arguments))
+        if output is None:
+            return None
+        elapsed = self.now() - started
+        times = [float(line) for line in re.findall(r"(?m)^\d+\.\d+$", output)]
+        # The pod's clock can be set during the write, and the whole exec is an upper bound.
+        return min(max(times[1] - times[0], 0.0), elapsed) if len(times) == 2 else elapsed
 
-    def _transact(self, database: Database, pod: str, operation: dict[str, object]) -> str | None:
+    def _transact(self, database: Database, pod: str, operation: Mapping[str, object]) -> str | None:
         """Run ``operation`` on the member in ``pod``. Return its response, or None on failure."""
-        table = {"table": f"{database.value.upper()}_Global", "where": []}
-        socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
-        transaction = json.dumps([database.schema, {**operation, **table}])
-        command = "ovsdb-client", f"--timeout={WRITE_TIMEOUT}", "transact", socket, transaction
-        reply = self._run(pod, command, WRITE_TIMEOUT + 1.0)
-        if "executable file not found" in reply.text:  # Every container runtime reports this error from Go's os/exec.
-            self._failure = f"pod {pod} has no ovsdb-client"
+        return self._exec(pod, (*_CLIENT.split(), *_transaction(database, operation)))
+
+    def _exec(self, pod: str, command: Sequence[str]) -> str | None:
+        reply = self._run(pod, command, _EXEC_TIMEOUT)
+        # Every container runtime reports this error from Go's os/exec.
+        if reply.code == _COMMAND_NOT_FOUND or "executable file not found" in reply.text:
+            self._failure = f"pod {pod} has no ovsdb-client or no sh"
         return reply.text if reply.ok and '"error"' not in reply.text else None
+
+
+def _delete_key(column: str) -> list[object]:
+    return [column, "delete", ["set", [PROBE_KEY]]]
+
+
+def _transaction(database: Database, operation: Mapping[str, object]) -> tuple[str, ...]:
+    """Return the arguments of ``ovsdb-client transact`` that run ``operation`` on NB_Global or SB_Global."""
+    table = {"table": f"{database.value.upper()}_Global", "where": []}
+    return f"unix:/var/run/ovn/ovn{database}_db.sock", json.dumps([database.schema, {**table, **operation}])

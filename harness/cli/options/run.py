@@ -63,14 +63,14 @@ control_options = combine_options(
         "--no-writes",
         "no_writes",
         is_flag=True,
-        help="kube: do not measure write stalls. By default, a probe updates a temporary key in NB_Global and "
-        "SB_Global.",
+        help="kube: do not measure write stalls. By default, a probe updates temporary keys in NB_Global.",
     ),
     click.option(
         "--max-stall",
         type=click.FloatRange(1, 3600),
         metavar="SECONDS",
-        help="Stop at the next safe point if a write stalls for longer than this. Exit code 4.",
+        help="Stop at the next safe point if a write to nb takes longer than this to be committed or to reach sb. "
+        "Exit code 4.",
     ),
     click.option("--step", "ask", is_flag=True, help="Ask for confirmation before each step that changes the cluster."),
     click.option(

@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 import subprocess
 import threading
+import time
 from collections.abc import Sequence
+from contextlib import closing
+from typing import Any
 
 import pytest
 
@@ -18,7 +21,7 @@ from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.report.run_outcome import client_lines
 from harness.runner import write_probe as cluster_writes
-from harness.runner.write_probe import WriteProbe
+from harness.runner.write_probe import PodCommandRunner, WriteProbe
 from tests.support.cli import OLD_NODE, error_message
 from tests.support.messages import mentions
 from tests.support.operations.operators import Operators
@@ -29,53 +32,119 @@ OTHERS = {"vendor": "kube-ovn"}
 """The entries that Kube-OVN stores in the probe's column."""
 
 
+def exec_on_real_servers(lab: Any, delay: float = 0.0) -> PodCommandRunner:
+    """Return a runner for the probe's commands that uses the pod's real sockets. Each exec starts ``delay`` s late."""
+
+    def run(pod: str, command: Sequence[str], seconds: float) -> Reply:
+        if "stopwatch/show" in command:
+            return Reply(1, "no such pidfile")
+        machine = lab.machines.require_machine(next(found.node for found in lab.view().pods if found.name == pod))
+        sockets = {f"unix:/var/run/ovn/ovn{db}_db.sock": f"unix:{machine.database_socket_path(db)}" for db in DATABASES}
+        time.sleep(delay)
+        words = [sockets.get(word, word) for word in command]
+        done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=10 * seconds)
+        return Reply(done.returncode, done.stdout or done.stderr)
+
+    return run
+
+
+def read_columns(lab: Any) -> list[str]:
+    """Return the probe's columns in nb and sb, as ovn-nbctl and ovn-sbctl print them."""
+    machine, columns = lab.machines.require_machine(OLD_NODE), []
+    for database in DATABASES:
+        tool = f"ovn-{database}ctl", "--no-leader-only", f"--db=unix:{machine.database_socket_path(database)}"
+        command = *tool, "get", f"{database.value.upper()}_Global", ".", "external_ids", "options"
+        columns.append(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
+    return columns
+
+
+def wait_for_writes(lab: Any, probe: WriteProbe, more: int, databases: Sequence[Database] = DATABASES) -> None:
+    expected = {database: len(probe.history().acknowledged(database)) + more for database in databases}
+    lab.wait(lambda: all(len(probe.history().acknowledged(db)) >= n for db, n in expected.items()), 900, "writes")
+
+
 def test_probe_writes_survive_leader_change_and_key_is_removed(
     real_ovsdb: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cluster_writes, "SLOW_INTERVAL", 0.02)
-    lab = executors.create("ovsdb", ClusterSpec(members=3, time_scale=0.1))
-
-    def run(pod: str, command: Sequence[str], _seconds: float) -> Reply:
-        if "stopwatch/show" in command:
-            return Reply(1, "no such pidfile")
-        node = next(candidate.node for candidate in lab.view().pods if candidate.name == pod)
-        database = next(db for db in DATABASES if db.schema in command[-1])
-        own = f"unix:{lab.machines.require_machine(node).database_socket_path(database)}"  # type: ignore[attr-defined]
-        done = subprocess.run([*command[:3], own, *command[4:]], capture_output=True, text=True, check=False)
-        return Reply(done.returncode, done.stdout or done.stderr)
-
-    def column(database: Database) -> str:
-        table = f"{database.value.upper()}_Global"
-        query = f'"op":"select","table":"{table}","where":[],"columns":["external_ids"]'
-        pod = lab.view().pods_of("ovn-central")[0].name
-        return run(pod, ("ovsdb-client", "-t5", "transact", "", f'["{database.schema}",{{{query}}}]'), 5).text.strip()
-
-    try:
-        writes = WriteProbe(lab, "kube-1", run, lambda: None)
-        before = {database: column(database) for database in DATABASES}
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, time_scale=0.1))) as lab:
+        writes = WriteProbe(lab, "kube-1", exec_on_real_servers(lab), lambda: None)
         writes.start()
-
-        def wait_for(more: int) -> None:
-            expected = {database: len(writes.history().acknowledged(database)) + more for database in DATABASES}
-            lab.wait(
-                lambda: all(len(writes.history().acknowledged(db)) >= n for db, n in expected.items()), 600, "more"
-            )
-
-        wait_for(3)
+        wait_for_writes(lab, writes, 3)
         leader = lab.view().leader(Database.NB)
         assert leader is not None
         assert lab.move_leadership(Database.NB, leader[0]).ok
-        wait_for(3)
+        wait_for_writes(lab, writes, 3)
         history = writes.stop()
-        assert '"ovnswap"' in column(Database.SB)
+        assert [text.count("ovnswap=") for text in read_columns(lab)] == [2, 1]
         for database in DATABASES:
             for node, _ in lab.view().statuses(database):
-                kept = lab.wait(lambda db=database, at=node: writes.rows(db, at), 60, "rows")  # type: ignore[misc]
-                assert set(history.acknowledged(database)) <= kept
+                acknowledged = set(history.acknowledged(database))
+                lab.wait(lambda db=database, at=node, rows=acknowledged: rows <= writes.rows(db, at), 60, "rows")
         assert writes.remove_key() == []
-        assert {database: column(database) for database in DATABASES} == before
-    finally:
-        lab.close()
+        lab.wait(lambda: "ovnswap" not in "".join(read_columns(lab)), 900, "ovn-northd to remove its copy")
+        assert all("mac_prefix=" in text for text in read_columns(lab))
+
+
+def test_probe_measures_stall_of_real_northd_but_not_time_of_exec(
+    real_ovsdb: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Both databases accept writes throughout. Each exec takes 20 s on the lab's clock, and a write far less."""
+    monkeypatch.setattr(cluster_writes, "SLOW_INTERVAL", 0.02)
+    with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, time_scale=0.02))) as lab:
+        member, spare = lab.spec.node_names()
+        northd = lab.machines.require_machine(member).northd_control  # type: ignore[attr-defined]
+        probe = WriteProbe(lab, "kube-1", exec_on_real_servers(lab, delay=0.4), lambda: None)
+        control = RunControl(guarded.add(lab.view(), spare), StopConditions(stall=10), print)
+        probe.start()
+        try:
+            wait_for_writes(lab, probe, 2)
+            control.check_write_stalls(probe)
+            assert control.reason == ""
+
+            subprocess.run(["ovn-appctl", "-t", northd, "pause"], check=True)
+            lab.wait(lambda: control.check_write_stalls(probe) or control.reason, 3000, "--max-stall to stop the run")
+            assert mentions(control.reason, "sb")
+            subprocess.run(["ovn-appctl", "-t", northd, "resume"], check=True)
+            wait_for_writes(lab, probe, 1, [Database.SB])
+        finally:
+            history = probe.stop()
+        assert history.longest_stall(Database.NB) < 10 < history.longest_stall(Database.SB)
+
+
+@pytest.mark.parametrize(
+    ("attempts", "stall"),
+    [
+        ([(3.0, 0.25)], 0.25),
+        ([(1.0, None), (3.0, 0.25)], 0.25),  # One pod is stopping.
+        ([(6.0, None), (3.0, 0.25)], 6.25),
+        ([(1.0, None), (1.0, None), (1.0, None), (3.0, 0.25)], 3.25),
+        ([(3.0, 3600.0)], 3.0),  # The pod's clock was set.
+    ],
+)
+def test_probe_counts_failed_attempts_only_after_timeout_or_if_all_members_fail(
+    attempts: list[tuple[float, float | None]], stall: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each attempt has the duration of the exec, and the duration in the pod if it succeeds."""
+    monkeypatch.setattr(cluster_writes, "RETRY_DELAY", 0.0)
+    remaining = iter(attempts)
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+
+        def run(_pod: str, _command: Sequence[str], _seconds: float) -> Reply:
+            seconds, in_pod = next(remaining)
+            lab.sleep(seconds)
+            return Reply(1, "") if in_pod is None else Reply(0, f"1000.0\n[{{}}]\n{1000 + in_pod}")
+
+        probe = WriteProbe(lab, "kube-1", run, lambda: None)
+        probe._write_next(Database.SB)
+        assert probe.history().longest_stall(Database.SB) == pytest.approx(stall)
+
+
+def test_stalled_northd_stops_run_at_safe_point(operators: Operators) -> None:
+    operators.rows.is_northd_stuck = True
+    result = operators.type(*REPLACE, "--max-stall", "5")
+    assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
+    assert re.search(r"(?m)^stopping: .*\bsb\b.* \d+ s\b", result.stderr)
 
 
 def test_apply_reports_probe_result_and_removes_its_key(operators: Operators) -> None:
@@ -83,7 +152,7 @@ def test_apply_reports_probe_result_and_removes_its_key(operators: Operators) ->
     assert result.exit_code == ExitCode.OK, result.output
     assert "client:  no acknowledged write was lost" in result.stdout
     assert operators.rows.writes >= 2
-    assert operators.rows.keys == {"NB_Global": OTHERS, "SB_Global": {}}
+    assert operators.rows.keys == {"external_ids": OTHERS, "options": {}}
 
 
 def test_no_write_probe_option_disables_probe_and_conflicts_with_max_stall(operators: Operators) -> None:
@@ -101,7 +170,7 @@ def test_write_stall_stops_run_at_safe_point(operators: Operators) -> None:
     result = operators.type(*REPLACE, "--max-stall", "5")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
     assert re.search(r"(?m)^stopping: .*\bnb\b.* \d+ s\b", result.stderr)
-    assert "kubectl ko nbctl remove NB_Global . external_ids ovnswap" in result.stderr
+    assert "-- ovn-nbctl remove NB_Global . external_ids ovnswap" in result.stderr
 
 
 def test_missing_ovsdb_client_is_not_reported_as_stall() -> None:

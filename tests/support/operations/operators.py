@@ -32,28 +32,32 @@ LEASE = "Lease", "kube-system", lease.LEASE_NAME
 
 
 class GlobalRows:
-    """Emulates ``ovsdb-client transact`` on NB_Global and SB_Global, which simulated servers do not have."""
+    """Emulates the write probe's transactions on NB_Global and SB_Global, which simulated servers do not have.
+
+    ``keys`` maps each column of NB_Global to its entries. SB_Global shows the same ``options``.
+    """
 
     def __init__(self) -> None:
-        self.keys: dict[str, dict[str, str]] = {"NB_Global": {"vendor": "kube-ovn"}, "SB_Global": {}}
+        self.keys: dict[str, dict[str, str]] = {"external_ids": {"vendor": "kube-ovn"}, "options": {}}
         self.writes = 0
         self.stuck = False
+        self.is_northd_stuck = False
 
     def answer(self, command: Sequence[str]) -> Reply:
         if self.stuck or "stopwatch/show" in command:
             return Reply(142, "")
-        _, operation = json.loads(command[-1])
-        external_ids = self.keys[operation["table"]]
+        operation, *waits = (json.loads(word)[1] for word in command if word.startswith("["))
         if operation["op"] == "select":
-            return Reply(0, json.dumps([{"rows": [{"external_ids": ["map", [*map(list, external_ids.items())]]}]}]))
-        for _, how, (_, what) in operation["mutations"]:
+            (column,) = operation["columns"]
+            return Reply(0, json.dumps([{"rows": [{column: ["map", [*map(list, self.keys[column].items())]]}]}]))
+        for column, how, (_, what) in operation["mutations"]:
             for entry in what:
                 if how == "delete":
-                    external_ids.pop(entry, None)
+                    self.keys[column].pop(entry, None)
                 else:
-                    external_ids.setdefault(*entry)
+                    self.keys[column].setdefault(*entry)
                     self.writes += 1
-        return Reply(0, '[{"count":1}]')
+        return Reply(142, "") if waits and self.is_northd_stuck else Reply(0, '[{"count":1}]')
 
 
 class Killed(BaseException):

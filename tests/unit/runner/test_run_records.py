@@ -219,10 +219,14 @@ def test_write_probe_tries_members_in_turn_and_writes_single_key():
     writes._stop_requested = SimpleNamespace(wait=lambda _: None, is_set=lambda: len(requests) > 3)
     writes._write(NB, 2.0)
     assert requests == [
-        (pod, [["external_ids", "insert", ["map", [["ovnswap", f"run {row}"]]]]], 6.0)
-        for pod, row in ("11", "21", "01", "02")
+        (pod, [["external_ids", "insert", ["map", [["ovnswap", f"run {row}"]]]]], 8.0)
+        for pod, row in ("01", "21", "01", "02")
     ]
-    assert (writes.remove_key(), requests[-1][1], executor.looks) == ([], [], 1)
+    assert (writes.remove_key(), requests[-1][1], executor.looks) == (
+        [],
+        [["options", "delete", ["set", ["ovnswap"]]]],
+        1,
+    )
     assert ProbeHistory(1.0, 9.0, ()).gaps(NB) == [(1.0, 1.0)]
 
 

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Container
 from contextlib import suppress
 from functools import partial
+from typing import Any
 
 from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
@@ -54,6 +55,11 @@ The lab runs no ovn-controller and ignores them.
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
+
+
+def _find_probe_column(transaction: str) -> str:
+    """Return the map column of NB_Global or SB_Global that ``transaction`` uses, or "" if it uses another column."""
+    return next((column for column in (EXTERNAL_IDS.strip(), "options") if f'"{column}"' in transaction), "")
 
 
 class OvnTools:
@@ -112,23 +118,26 @@ class OvnTools:
         return 0
 
     async def _run_ovsdb_client(self, call: ProgramCall) -> int:
-        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation on external_ids.
+        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation of the write probe.
 
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
+        The simulated ovn-northd copies that row to sb.
         """
         options, args = split_options(call.words)
         if args[:1] == ["wait"] and args[3:] == ["removed"]:
             return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
+        column = ""
         with suppress(ValueError, IndexError, TypeError):
             if args[0] == "transact":
                 name, operation = json.loads(args[2])
-                schema = [name] if "external_ids" in args[2] and operation["op"] in ("select", "mutate") else []
+                is_supported = operation["op"] in ("select", "mutate", "wait")
+                schema = [name] if is_supported and (column := _find_probe_column(args[2])) else []
         database = next((db for db in DATABASES if schema == [db.schema]), None)
         if database is None:
             raise Unknown(
-                f"ovsdb-client {' '.join(call.words)}: the lab supports only backup, restore and external_ids "
-                "transactions"
+                f"ovsdb-client {' '.join(call.words)}: the lab supports only backup, restore and transactions on "
+                "external_ids or options"
             )
         if args[0] == "backup":
             return await self._print_backup(call, database, args[1], float(options.get("timeout") or 10))
@@ -136,12 +145,14 @@ class OvnTools:
         server = self._machine.server(database)
         if server is None:
             return call.fail(f'failed to connect to "{args[1]}" (No such file or directory)')
+        if operation is not None and operation["op"] == "wait":
+            return await self._wait_for_entry(call, server, operation, float(options.get("timeout") or 10))
         row = "restored"
         if operation is not None:
             inserted = [
                 pair for _, verb, (_, pairs) in operation.get("mutations", ()) if verb == "insert" for pair in pairs
             ]
-            row = f"{EXTERNAL_IDS}{json.dumps(inserted)}" if inserted else ""
+            row = f"{column} {json.dumps(inserted)}" if inserted else ""
         if row:  # Wait until the row is committed.
             results: list[bool | None] = []
             server.execute(row, done := results.append)
@@ -155,12 +166,26 @@ class OvnTools:
             if not results[0]:
                 return call.fail("the server has exited")
         if operation is not None:
-            values = [
-                entry.removeprefix(EXTERNAL_IDS) for entry in server.rows() or () if entry.startswith(EXTERNAL_IDS)
-            ]
-            selected = {"rows": [{"external_ids": ["map", json.loads((values or ["[]"])[-1])]}]}
+            values = [entry.partition(" ")[2] for entry in server.rows() or () if entry.startswith(f"{column} ")]
+            selected = {"rows": [{column: ["map", json.loads((values or ["[]"])[-1])]}]}
             call.write(json.dumps([selected if operation["op"] == "select" else {"count": 1}]) + "\n")
         return 0
+
+    async def _wait_for_entry(
+        self, call: ProgramCall, server: Process, operation: dict[str, Any], timeout: float
+    ) -> int:
+        """Run a ``wait`` operation that ends when a map column includes an entry."""
+        match operation:
+            case {"where": [[column, "includes", ["map", pairs]]], "until": "!=", "rows": []}:
+                row = f"{column} {json.dumps(pairs)}"
+            case _:
+                raise Unknown("ovsdb-client transact: the lab can wait only until a map column includes an entry")
+        while row not in (server.rows() or ()):
+            if timeout <= 0:
+                return TIMEOUT_EXIT_CODE
+            await self._sleep(RESPONSE_POLL_INTERVAL)
+            timeout -= RESPONSE_POLL_INTERVAL
+        return call.write_lines(["[{}]"])
 
     async def _wait_until_removed(self, call: ProgramCall, remote: str, schema: str, timeout: float) -> int:
         """Wait until the local server has left the cluster, at which point it stops serving the database."""
