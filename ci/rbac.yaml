@@ -2,7 +2,7 @@
 #
 #   ovnswap-observe   Read the state of the cluster.
 #   ovnswap-operate   Run a procedure.
-#   ovnswap-clean     Create the pod that moves a node's database files aside.
+#   ovnswap-clean     Create the pod that moves a node's database files aside, and the pod of `verify --canary`.
 #   ovnswap-logs      Optional: show the last log lines of a pod that keeps restarting.
 #
 # If ovn-central runs in another namespace, such as cozy-kubeovn, change each `namespace: kube-system` below. Then run:

@@ -18,7 +18,7 @@ from harness.cluster._backup_repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import DONE, RunRecord
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 from harness.operations import connection
 from harness.operations._backup_files import verify_backups
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
@@ -38,31 +38,48 @@ from harness.util.quoting import word
     help="Instead of a cluster, verify this backup file, or all backups below this directory. Each one must load "
     "completely with ovsdb-tool.",
 )
+@click.option(
+    "--canary",
+    is_flag=True,
+    help="Also create a short-lived pod, check that it gets an address within a minute, and delete it. This needs "
+    "permission to create and delete pods in Kube-OVN's namespace.",
+)
 @cluster_options
 @output_options("text", "json")
 @details_option
 @click.pass_context
 def verify(
-    context: click.Context, /, backup_path: Path | None, form: str | None, path: Path | None, details: bool, **_: object
+    context: click.Context,
+    /,
+    backup_path: Path | None,
+    form: str | None,
+    path: Path | None,
+    details: bool,
+    canary: bool = False,
+    **_: object,
 ) -> None:
     """Verify that a real cluster is in the state that the last run intended, or that a backup can be restored.
 
     This checks the members, addresses, labels, files and pods. It also loads the run's database backups, if they are
     on this machine. Use -v to see how to restore them. With --backup, no cluster is contacted.
 
-    This command is read-only. It exits with code 1 if a check fails.
+    Without --canary, this command is read-only. It exits with code 1 if a check fails.
     """
+    if canary and backup_path is not None:
+        raise BadInput(
+            "--canary and --backup cannot be combined", why="--backup contacts no cluster", todo="run them separately"
+        )
     check_writable(path)
     if backup_path is not None:
         checks = verify_backups(backup_path)
     else:
-        checks = _check_cluster(ClusterOptions.from_params(context.params))
+        checks = _check_cluster(ClusterOptions.from_params(context.params), canary=canary)
     write(format_checklist(checks, form, add_cluster_arguments, details=details), path, folds=form != "json")
     if any(check.verdict == REFUSED for check in checks):
         context.exit(ExitCode.FAILED)
 
 
-def _check_cluster(options: ClusterOptions) -> list[Check]:
+def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:
     with cluster.open_cluster(options) as executor:
         view, files = inspect_cluster(executor)
         runs = connection.read_lock(executor)[1]
@@ -81,6 +98,10 @@ def _check_cluster(options: ClusterOptions) -> list[Check]:
                 "RUN", REFUSED, f"{describe_run(last)}: the run is {'in progress' if live else 'unfinished'}", todo=todo
             )
             checks = [run, *build_status_report(view, files, change).findings]
+        if canary:
+            from harness.executors.kube._canary import run_canary  # This imports the optional kubernetes package.
+
+            checks += run_canary(executor, view)
     return checks
 
 
