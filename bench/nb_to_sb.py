@@ -6,7 +6,7 @@ replacement, a removal and an addition, and the first node leads both databases 
 
 The lab's client inserts a row into nb every second, and polls sb for ovn-northd's copy. It shares no code with the
 runner or its write probe. Each run is done twice: ``before`` moves only the leader of nb, and only if a pod cannot work
-without it, and ``after`` also applies the rule that keeps ovn-northd from backing off.
+without it, and ``after`` also applies the rules that keep ovn-northd from backing off.
 """
 
 from __future__ import annotations
@@ -73,6 +73,7 @@ def run(backend: str, design: str, verb: str, seed: int) -> Result:
     with Lab(backend).closing(spec, tape) as lab, ExitStack() as patches:
         if design == "before":
             patches.enter_context(mock.patch.object(nb_leader, "_leader_that_causes_backoff", return_value=None))
+            patches.enter_context(mock.patch.object(nb_leader, "preferred_sb_leaders", return_value=frozenset()))
         plan = build_plan(lab, verb, spec.node_names()[-1])
         client = lab.client()
         client.start()

@@ -156,6 +156,18 @@ def unlisted_leaders(view: ClusterView) -> dict[Database, str]:
     return {database: host for database, host in leaders.items() if host is not None}
 
 
+def preferred_sb_leaders(view: ClusterView) -> frozenset[str]:
+    """Return the addresses at which the leader of sb lets nb choose any new leader without stalling ovn-northd.
+
+    Only an ovn-northd that lists the leader of sb can hold the lock. An address qualifies if every pod that lists it
+    also lists every live member of nb. The old node never qualifies, because new pods do not list it.
+    """
+    live = health.live_hosts(view, Database.NB)
+    lists = [node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
+    incomplete = [addresses for addresses in lists if not live.issubset(addresses)]
+    return health.live_hosts(view, Database.SB).intersection(view.node_ips).difference(*incomplete)
+
+
 def is_membership_settled(view: ClusterView, database: Database) -> bool:
     """Return whether every earlier kick in ``database`` has been either committed or dropped by the current leader."""
     pair = view.leader(database)

@@ -70,6 +70,42 @@ def request_transfer(executor: Executor, view: ClusterView, database: Database) 
             executor.move_leadership(database, leader[0])
 
 
+_MAX_SB_TRANSFERS = 8
+"""The maximum number of attempts to move the leadership of sb to the new node. OVSDB may never choose that node."""
+
+_NORTHD_RECONNECT_TIME = 3.5
+"""The seconds between those attempts. An ovn-northd that has not reconnected in between doubles its back-off."""
+
+
+def _protect_northd_from_nb_transfer(executor: Executor, node: str) -> None:
+    """Move the leadership of sb to the new node if ``node`` leads nb and some pods do not list the new node yet.
+
+    OVSDB may choose the new node as the next leader of nb. An active ovn-northd that does not list it would keep the
+    lock and back off. While the new node leads sb, only instances that list every member can hold the lock.
+    """
+    transfers, next_transfer_at = 0, executor.now()
+
+    def is_finished() -> bool:
+        nonlocal transfers, next_transfer_at
+        view = executor.view()
+        leader, preferred = view.leader(Database.NB), nb_leader.preferred_sb_leaders(view)
+        if leader is None or leader[0] != node:
+            return True
+        if view.leader(Database.SB) is None:
+            return not transfers
+        if not preferred or find_leader_hosts(view)[Database.SB] in preferred or transfers == _MAX_SB_TRANSFERS:
+            return True
+        if executor.now() >= next_transfer_at:
+            if health.all_problems(view):
+                return not transfers
+            request_transfer(executor, view, Database.SB)
+            transfers, next_transfer_at = transfers + 1, executor.now() + _NORTHD_RECONNECT_TIME
+        return False
+
+    with suppress(WaitTimeout):
+        executor.wait(is_finished, 2 * TRANSFER_TIMEOUT, "the new node to lead sb")
+
+
 def transfer_leadership_away(
     executor: Executor, node: str | None, isolated_hosts: tuple[str, ...] = (), timeout: float = TRANSFER_TIMEOUT
 ) -> None:
@@ -102,6 +138,7 @@ def transfer_leadership_away(
 
     if node is None:
         return
+    _protect_northd_from_nb_transfer(executor, node)
     with suppress(WaitTimeout):
         executor.wait(try_transfer, timeout, f"leadership to move away from {node}")
 
