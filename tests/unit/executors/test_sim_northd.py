@@ -1,0 +1,65 @@
+"""Tests for the simulated ovn-northd's reconnection back-off, and for the leadership rules that avoid it."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.cluster import Database, nb_leader
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.executors.sim._northd_connections import Backoff
+from harness.lab import Lab
+from harness.procedures import guarded
+from harness.runner import Runner
+from harness.scenario import leader
+from harness.tape import Tape
+
+SPEC = ClusterSpec(spares=1, versions=TODAY)
+SPARE = SPEC.node_names()[-1]
+
+
+def test_backoff_doubles_up_to_eight_seconds_after_one_free_attempt_for_each_address() -> None:
+    backoff = Backoff(3)
+    assert [backoff.next_delay() for _ in range(8)] == [0, 0, 1, 2, 4, 8, 8, 8]
+    assert backoff.next_delay(was_established=True) == 1  # The server has exited.
+    backoff.reset()  # The server is no longer the leader.
+    assert [backoff.next_delay() for _ in range(5)] == [0, 0, 0, 1, 2]
+
+
+def test_leadership_transfer_between_listed_members_does_not_stall_sb() -> None:
+    with Lab("sim").closing(SPEC) as lab:
+        lab.client().start()
+        for database in (*Database, *Database):
+            lab.sleep(5.1)
+            assert lab.move_leadership(database, leader(lab, database)).ok
+        lab.sleep(5)
+        assert lab.client().stop().longest_stall(Database.SB) <= 2
+
+
+def longest_stall_in_sb(verb: str, seed: int) -> float:
+    with Lab("sim").closing(SPEC, Tape(seed=seed)) as lab:
+        view = lab.view()
+        old = leader(lab, Database.SB)
+        plan = guarded.remove(view, old) if verb == "remove" else guarded.replace(view, old, SPARE)
+        lab.client().start()
+        Runner(lab, plan).run()
+        history = lab.client().stop()
+    assert history.longest_stall(Database.NB) <= 3
+    return history.longest_stall(Database.SB)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rule", "without_rule", "verb", "seed"),
+    [
+        ("_leader_that_causes_backoff", None, "replace", 3),
+        ("_leader_that_causes_backoff", None, "remove", 3),
+        ("preferred_sb_leaders", frozenset(), "replace", 4),
+    ],
+)
+def test_leadership_rule_prevents_stall_in_sb(
+    rule: str, without_rule: object, verb: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """In these schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
+    assert longest_stall_in_sb(verb, seed) <= 3
+    monkeypatch.setattr(nb_leader, rule, lambda *_: without_rule)
+    assert longest_stall_in_sb(verb, seed) > 6
