@@ -124,8 +124,11 @@ def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | 
 def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | None:
     """Return the address of the database's leader if an ovn-northd would back off because of it, or else None.
 
-    The leader must be in the Deployment's NODE_IPS, so that it has left the old node before a new pod starts. The
-    leader of sb must also be in the list of every running pod, unless its own pod lists every live member. In that
+    The leader must be in the Deployment's NODE_IPS as soon as a pod with that list runs or can start. In a replacement,
+    it therefore leaves the old node before the new node's pod starts. In a removal, it leaves while the first restarted
+    member is down, so that OVSDB cannot choose that member just before it stops.
+
+    The leader of sb must also be in the list of every running pod, unless its own pod lists every live member. In that
     case, its own ovn-northd can always take the lock, and a transfer would only interrupt it.
 
     Return None if no live member is in all of these lists, or while a server is joining or leaving.
@@ -141,7 +144,8 @@ def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | 
     if not candidates or leader in candidates:
         return None
     if leader not in view.node_ips:
-        return leader
+        is_needed = not live.issuperset(view.node_ips) or any(leader not in node_ips_of(pod) for pod in pods)
+        return leader if is_needed else None
     lists_all_members = any(pod.node == node and live.issubset(node_ips_of(pod)) for pod in pods)
     return leader if database is Database.SB and not lists_all_members else None
 

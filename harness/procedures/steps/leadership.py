@@ -77,27 +77,34 @@ _NORTHD_RECONNECT_TIME = 3.5
 """The seconds between those attempts. An ovn-northd that has not reconnected in between doubles its back-off."""
 
 
+def _should_move_sb(view: ClusterView, node: str) -> bool:
+    """Return whether ``node`` leads nb, and another leader of sb would make a transfer of nb harmless."""
+    if (leader := view.leader(Database.NB)) is None or leader[0] != node:
+        return False
+    preferred = nb_leader.preferred_sb_leaders(view)
+    return bool(preferred) and find_leader_hosts(view).get(Database.SB) not in preferred
+
+
 def _protect_northd_from_nb_transfer(executor: Executor, node: str) -> None:
     """Move the leadership of sb to the new node if ``node`` leads nb and some pods do not list the new node yet.
 
     OVSDB may choose the new node as the next leader of nb. An active ovn-northd that does not list it would keep the
     lock and back off. While the new node leads sb, only instances that list every member can hold the lock.
     """
+    if not _should_move_sb(view := executor.view(), node) or health.all_problems(view):
+        return
     transfers, next_transfer_at = 0, executor.now()
 
     def is_finished() -> bool:
         nonlocal transfers, next_transfer_at
         view = executor.view()
-        leader, preferred = view.leader(Database.NB), nb_leader.preferred_sb_leaders(view)
-        if leader is None or leader[0] != node:
-            return True
         if view.leader(Database.SB) is None:
-            return not transfers
-        if not preferred or find_leader_hosts(view)[Database.SB] in preferred or transfers == _MAX_SB_TRANSFERS:
+            return False
+        if not _should_move_sb(view, node) or transfers == _MAX_SB_TRANSFERS:
             return True
         if executor.now() >= next_transfer_at:
             if health.all_problems(view):
-                return not transfers
+                return True
             request_transfer(executor, view, Database.SB)
             transfers, next_transfer_at = transfers + 1, executor.now() + _NORTHD_RECONNECT_TIME
         return False

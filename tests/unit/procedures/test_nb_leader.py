@@ -157,7 +157,7 @@ def test_sb_stalls_until_runner_moves_nb_leader_that_active_northd_does_not_list
         assert not lab.client().history().acknowledged(Database.SB)
 
         Runner(lab, replace(plan, steps=(SetMinReadySeconds(CENTRAL, 31),))).run()  # This restarts no pod.
-        lab.sleep(5)
+        lab.sleep(3 * 8)  # ovn-northd has backed off, and tries one of its three addresses every 8 s.
         assert lab.client().history().acknowledged(Database.SB)
 
 
