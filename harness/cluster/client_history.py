@@ -8,7 +8,7 @@ exist.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Protocol
 
@@ -57,6 +57,14 @@ class History:
     writes: tuple[Write, ...]
     regressions: tuple[Regression, ...] = ()
     rests: tuple[tuple[float, float], ...] = ()
+    undelayed: History | None = field(default=None, kw_only=True, repr=False, compare=False)
+
+    def without_backoff(self) -> History:
+        """Return the history as it would be if a simulated ovn-northd reconnected immediately.
+
+        Verdicts use this history. The back-off depends on which leader OVSDB chooses, so no procedure can limit it.
+        """
+        return self.undelayed or self
 
     def acknowledged(self, database: Database, since: float = 0.0) -> tuple[str, ...]:
         """Return the rows that ``database`` acknowledged at or after ``since``."""

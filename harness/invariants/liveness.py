@@ -14,7 +14,7 @@ from harness.util.tagged_text import tag
 WRITE_RECOVERY_SECONDS = 60.0
 """The time, in seconds on the executor's clock, after the last fault within which a client write must be acknowledged.
 
-A client retries every 0.5 s, northd retries within 8 s, and an election takes at most two timeouts.
+A client retries every 0.5 s, ovn-northd's back-off is not counted, and an election takes at most two timeouts.
 """
 
 
@@ -74,7 +74,8 @@ class Terminates(Invariant):
     id = "L2"
     statement = (
         "A procedure either completes, or is refused with a reason while both databases have a leader. "
-        "The gate also requires that writes never stop for more than 18 s in a fault-free run."
+        "The gate also requires that writes never stop for more than 18 s in a fault-free run, not counting "
+        "ovn-northd's reconnection back-off."
     )
     source = "ovnswap's own requirement"
     grade = Grade.ORDER

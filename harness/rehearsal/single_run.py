@@ -131,6 +131,13 @@ class RunSummary:
     """The explanation of a failed run. A refused run has one if its event log was kept."""
     stall_explanation: Explanation | None = None
     """The explanation of a write stall above the gate's limit, if the run had no fault and otherwise passed."""
+    northd_backoff: float = 0.0
+    """The part of the longest write stall that is due to the simulated ovn-northd's reconnection back-off."""
+
+    @property
+    def stall_without_backoff(self) -> float:
+        """The longest write stall, without :attr:`northd_backoff`. The gate's limit applies to this value."""
+        return max(self.stalls) - self.northd_backoff
 
     @property
     def has_failed(self) -> bool:
@@ -424,7 +431,9 @@ class RehearsalRun:
         assert self._history is not None, "the run must finish before it is summarized"
         nb, sb = (self._history.longest_stall(database) for database in (Database.NB, Database.SB))
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
-        has_long_stall = verdict is Verdict.DONE and not self._case.hits and max(nb, sb) > MAX_STALL_SECONDS
+        undelayed = self._history.without_backoff()
+        stall = max(undelayed.longest_stall(database) for database in Database)
+        has_long_stall = verdict is Verdict.DONE and not self._case.hits and stall > MAX_STALL_SECONDS
         return RunSummary(
             case=self._case,
             verdict=verdict,
@@ -436,7 +445,7 @@ class RehearsalRun:
             lowest=self._timeline.lowest_tolerance,
             story=self._event_log() if tell or verdict in FAILING_VERDICTS else (),
             digest=hashlib.sha256(
-                repr((self._tape.taken, self._event_log(), self._history.writes)).encode()
+                repr((self._tape.taken, self._event_log(), undelayed.writes)).encode()
             ).hexdigest()[:16],
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.violations),
@@ -445,7 +454,8 @@ class RehearsalRun:
             ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
             explanation=self._explain(reasons) if needs_explanation else None,
-            stall_explanation=self._create_explainer().explain_stall(self._history) if has_long_stall else None,
+            stall_explanation=self._create_explainer().explain_stall(undelayed) if has_long_stall else None,
+            northd_backoff=max(nb, sb) - stall,
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:

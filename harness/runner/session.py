@@ -52,7 +52,7 @@ def end_state(
         if status.is_member and host_of(status.address) in health.live_hosts(view, database)
     }
     files = {name: executor.files(name) for name in retired if view.node(name) is not None}
-    return EndState(view, expected, retired, history, rows, files, before)
+    return EndState(view, expected, retired, history and history.without_backoff(), rows, files, before)
 
 
 def check_files(executor: LabExecutor) -> dict[Database, str]:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator
+from dataclasses import replace
 from functools import partial
+from math import inf
 
 from fake_kube.runtime import Timer
 from fake_raft import Process, is_idle_leader
@@ -37,12 +39,32 @@ MAX_SKIP_INTERVAL = 10.0
 """The longest time for which the client may skip writes or reads in an idle cluster, in seconds."""
 
 
+def _delay_sb(history: History, outages: list[tuple[float, float]]) -> History:
+    """Return ``history`` with each arrival in sb during one of the ``outages`` postponed to the end of that outage."""
+
+    def postpone(at: float) -> float:
+        for start, end in outages:
+            if start <= at < end:
+                return end
+        return at
+
+    writes = []
+    for write in history.writes:
+        seen = write.acknowledged
+        if write.database is Database.SB and seen is not None and (at := postpone(seen)) != seen:
+            writes.append(Write(Database.SB, write.row, write.invoked, at if at < inf else None))
+        else:
+            writes.append(write)
+    rests = tuple((in_nb, postpone(in_sb)) for in_nb, in_sb in history.rests)
+    return replace(history, writes=tuple(writes), rests=rests, undelayed=history)
+
+
 class SimulatedClient:
     """A simulated client with one write in flight at a time.
 
     ``addresses(database)`` returns the server addresses in the clients' OVN_DB_IPS. Its result is cached until
     ``happened()``, which returns the number of Kubernetes events, changes. ``now`` returns the simulated time.
-    New rows appear in sb only while ``is_northd_connected()`` is true.
+    A row that reaches sb while ``is_northd_connected()`` is false counts as seen when that becomes true again.
 
     If started with ``sparing``, the client saves CPU time by skipping writes and reads that are certain to succeed.
     That requires a reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining
@@ -59,6 +81,8 @@ class SimulatedClient:
         is_northd_connected: Callable[[], bool] = lambda: True,
     ) -> None:
         self._is_northd_connected = is_northd_connected
+        self._northd_outages: list[tuple[float, float]] = []
+        """The periods in which ovn-northd was not connected. The last one ends at infinity until it has reconnected."""
         self._machines = machines
         self._clock = clock
         self._now = now
@@ -99,6 +123,7 @@ class SimulatedClient:
         self._skips_when_idle, self._idle_checked_at = sparing, (-1, -1)
         self._retries_writes = self._is_retrying = False
         self._skipped_writes.clear()
+        self._northd_outages.clear()
         self._nb.clear()
         self._sb.clear()
         self._unseen.clear()
@@ -128,7 +153,8 @@ class SimulatedClient:
         writes += [Write(Database.SB, row, at, ack) for row, (at, ack) in self._sb.items()]
         regressions = tuple(regression for reads in self._reads.values() for regression in reads.regressions)
         sorted_writes = tuple(sorted(writes, key=lambda w: (w.invoked, w.database.value)))
-        return History(self._started, stopped, sorted_writes, regressions, tuple(self._skipped_writes))
+        history = History(self._started, stopped, sorted_writes, regressions, tuple(self._skipped_writes))
+        return _delay_sb(history, self._northd_outages) if self._northd_outages else history
 
     def _can_skip(self, since: float) -> bool:
         """Return whether the next write or read can be skipped. ``since`` is the time of the last real one.
@@ -144,8 +170,7 @@ class SimulatedClient:
         """Return whether the last write had normal latency, and northd is copying rows on time."""
         # _unseen is in insertion order, so its first row has waited the longest for northd to copy it.
         is_overdue = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > MAX_SB_DELAY
-        is_fast = self._nb_latency < MAX_IDLE_LATENCY and self._sb_delay <= MAX_SB_DELAY
-        return is_fast and not is_overdue and self._is_northd_connected()
+        return self._nb_latency < MAX_IDLE_LATENCY and self._sb_delay <= MAX_SB_DELAY and not is_overdue
 
     def _is_cluster_idle(self) -> bool:
         changes, event_count = self._machines.world.network.changes, self._event_count()
@@ -220,13 +245,24 @@ class SimulatedClient:
     def _read(self) -> None:
         if not self._running:
             return
+        self._track_northd()
         if self._unseen or not self._can_skip(self._last_read_at):
             self._last_read_at = self._now()
             self._read_rows(Database.NB)
             rows = self._read_rows(Database.SB)
-            if rows and self._unseen and self._is_northd_connected():
+            if rows and self._unseen:
                 self._record_visible_rows(rows)
         self._clock.call_after(RETRY_DELAY, self._read)
+
+    def _track_northd(self) -> None:
+        outages = self._northd_outages
+        was_connected = not outages or outages[-1][1] < inf
+        if self._is_northd_connected() == was_connected:
+            return
+        if was_connected:
+            outages.append((self._now(), inf))
+        else:
+            outages[-1] = outages[-1][0], self._now()
 
     def _record_visible_rows(self, rows: tuple[str, ...]) -> None:
         """Record the time at which each acknowledged nb row first appears in ``rows``, the current contents of sb.

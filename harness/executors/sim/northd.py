@@ -32,8 +32,8 @@ class Northd:
     An instance whose NODE_IPS lacks the nb leader can still hold the lock. It then copies nothing, and no other
     instance can take over.
 
-    An instance that has lost a leader needs time to reconnect (:attr:`is_connected`). The simulated client sees no
-    new rows in sb during that time. The rows are still sent without that delay, because the order of Raft messages
+    An instance that has lost a leader needs time to reconnect (:attr:`is_connected`). The simulated client counts
+    no new rows in sb during that time. The rows are still sent without that delay, because the order of Raft messages
     determines how a saved schedule replays.
     """
 

@@ -43,7 +43,7 @@ def longest_stall_in_sb(verb: str, seed: int) -> float:
         lab.client().start()
         Runner(lab, plan).run()
         history = lab.client().stop()
-    assert history.longest_stall(Database.NB) <= 3
+    assert max(history.without_backoff().longest_stall(database) for database in Database) <= 6
     return history.longest_stall(Database.SB)
 
 
