@@ -9,7 +9,8 @@ addresses in that pod's list, and need the leader of nb:
   instance propagates changes from nb to sb.
 
 An ovn-northd that cannot find a leader also backs off, until it tries only one address every 8 s. If that instance is
-needed later, sb receives no changes until it has reconnected. The leader of sb must therefore be in the lists too.
+needed later, sb receives no changes until it has reconnected. The leader of sb must therefore leave the old node
+early too.
 """
 
 from __future__ import annotations
@@ -128,26 +129,22 @@ def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | 
     it therefore leaves the old node before the new node's pod starts. In a removal, it leaves while the first restarted
     member is down, so that OVSDB cannot choose that member just before it stops.
 
-    The leader of sb must also be in the list of every running pod, unless its own pod lists every live member. In that
-    case, its own ovn-northd can always take the lock, and a transfer would only interrupt it.
+    A leader on the new node may stay there. Its own ovn-northd lists it, and a transfer could choose the old node.
 
-    Return None if no live member is in all of these lists, or while a server is joining or leaving.
+    Return None if no live member is in the lists of the Deployment and all running pods, or while a server is
+    joining or leaving.
     """
     if (pair := view.leader(database)) is None or _is_server_about_to_stop(view):
         return None
-    node, status = pair
+    status = pair[1]
+    if (leader := host_of(status.address)) in view.node_ips:
+        return None
     if status.adding or status.removing or not is_membership_settled(view, database):
         return None
-    leader, live = host_of(status.address), health.live_hosts(view, database)
-    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
-    candidates = live.intersection(view.node_ips, *map(node_ips_of, pods))
-    if not candidates or leader in candidates:
-        return None
-    if leader not in view.node_ips:
-        is_needed = not live.issuperset(view.node_ips) or any(leader not in node_ips_of(pod) for pod in pods)
-        return leader if is_needed else None
-    lists_all_members = any(pod.node == node and live.issubset(node_ips_of(pod)) for pod in pods)
-    return leader if database is Database.SB and not lists_all_members else None
+    live = health.live_hosts(view, database)
+    lists = [node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
+    is_needed = not live.issuperset(view.node_ips) or any(leader not in addresses for addresses in lists)
+    return leader if is_needed and live.intersection(view.node_ips, *lists) else None
 
 
 def unlisted_leaders(view: ClusterView) -> dict[Database, str]:

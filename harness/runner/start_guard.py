@@ -17,8 +17,8 @@ T = TypeVar("T")
 _MAX_OPTIONAL_TRANSFERS = 4
 """The maximum number of consecutive transfers of one database that only prevent ovn-northd from backing off.
 
-The count restarts when a step begins with a suitable leader. Older OVS releases always choose the same successor,
-so two unsuitable servers could otherwise alternate forever.
+The count restarts when a step begins with a suitable leader. The limit keeps a transfer that has no effect from
+delaying every step.
 """
 
 

@@ -91,16 +91,14 @@ def move_leader(lab: LabExecutor, database: Database, node: str) -> None:
     lab.sleep(1)
 
 
-@pytest.mark.parametrize(("verb", "must_move"), [("replace", True), ("add", False)])
-def test_sb_leader_stays_on_new_node_only_if_its_pod_lists_every_member(verb: str, must_move: bool) -> None:
+def test_runner_moves_sb_leader_that_has_returned_to_old_node() -> None:
     with Lab("sim").closing(SPEC, Tape(seed=2)) as lab:
-        plan = guarded.add(lab.view(), SPARE) if verb == "add" else guarded.replace(lab.view(), LEADER, SPARE)
-        last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
-        Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
-        move_leader(lab, Database.SB, SPARE)
-        assert (Database.SB in nb_leader.unlisted_leaders(lab.view())) is must_move
+        plan = until_first_roll(lab)
+        Runner(lab, plan).run()
+        move_leader(lab, Database.SB, LEADER)
+        assert nb_leader.unlisted_leaders(lab.view()) == {Database.SB: SPEC.addresses()[0]}
         Runner(lab, replace(plan, steps=(SetMinReadySeconds(CENTRAL, 31),))).run()  # This restarts no pod.
-        assert leader(lab, Database.SB) in ((SECOND, THIRD) if must_move else (SPARE,))
+        assert leader(lab, Database.SB) != LEADER
 
 
 def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
