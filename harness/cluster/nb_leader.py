@@ -161,11 +161,14 @@ def preferred_sb_leaders(view: ClusterView) -> frozenset[str]:
     """Return the addresses at which the leader of sb lets nb choose any new leader without stalling ovn-northd.
 
     Only an ovn-northd that lists the leader of sb can hold the lock. An address qualifies if every pod that lists it
-    also lists every live member of nb. The old node never qualifies, because new pods do not list it.
+    also lists every live member of nb. The old node never qualifies, because new pods do not list it. The result is
+    empty if every pod lists every live member, because the leader of sb then makes no difference.
     """
     live = health.live_hosts(view, Database.NB)
     lists = [node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
     incomplete = [addresses for addresses in lists if not live.issubset(addresses)]
+    if not incomplete:
+        return frozenset()
     return health.live_hosts(view, Database.SB).intersection(view.node_ips).difference(*incomplete)
 
 

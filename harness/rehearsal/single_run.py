@@ -444,9 +444,9 @@ class RehearsalRun:
             without=self._timeline.seconds_without_quorum,
             lowest=self._timeline.lowest_tolerance,
             story=self._event_log() if tell or verdict in FAILING_VERDICTS else (),
-            digest=hashlib.sha256(
-                repr((self._tape.taken, self._event_log(), undelayed.writes)).encode()
-            ).hexdigest()[:16],
+            digest=hashlib.sha256(repr((self._tape.taken, self._event_log(), undelayed.writes)).encode()).hexdigest()[
+                :16
+            ],
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.violations),
             moments=self._injector.fault_contexts,

@@ -494,7 +494,9 @@ def _find_failures(
             for margin in result.recording.margins[database]
             if margin.tolerated_failures is None or margin.tolerated_failures < 0
         ]
-        for since, until in (gap for gap in result.history.without_backoff().gaps(database) if gap[1] < fault_free_until):
+        for since, until in (
+            gap for gap in result.history.without_backoff().gaps(database) if gap[1] < fault_free_until
+        ):
             lost, seconds = next((at for at in losses if since <= at < until), None), until - since
             if lost is not None:
                 message = f"{database} loses quorum at {format_time(lost)} and accepts no writes for {seconds:.0f} s"

@@ -115,7 +115,9 @@ def _wait_for_address(executor: KubernetesExecutor, name: str, node: str) -> Che
         return Check(CANARY, REFUSED, f"the canary pod on {node} failed before it had an address", why, todo)
     why = "kube-ovn-controller did not allocate one"
     if is_allocated:
-        why = "kube-ovn-controller allocated one, but ovn-northd, ovn-controller or kube-ovn-cni did not set up the port"
+        why = (
+            "kube-ovn-controller allocated one, but ovn-northd, ovn-controller or kube-ovn-cni did not set up the port"
+        )
     return Check(CANARY, REFUSED, f"a new pod on {node} got no address within {ADDRESS_TIMEOUT:g} s", why, todo)
 
 

@@ -515,11 +515,11 @@ def test_rollout_step_replaces_exactly_one_pod_and_pauses_again() -> None:
 def test_rollout_step_transfers_leadership_before_resuming_rollout() -> None:
     executor = about_to_roll(leads=(NB, SB))
     run(executor, plan(RollNextPod(1, 3, last=A)))
-    assert [m for m in executor.mutations if m[0] == "move_leadership"] == [
+    assert executor.mutations[:3] == [
         ("move_leadership", NB, B),
         ("move_leadership", SB, B),
+        ("resume", "ovn-central"),
     ]
-    assert [m[0] for m in executor.mutations].index("resume") == 2
 
 
 @pytest.mark.parametrize("minor", [21, 22])
@@ -531,6 +531,7 @@ def test_rollout_step_sets_negative_deletion_cost_if_next_pod_is_ambiguous(minor
     executor.mutations.clear()
     run(executor, plan(RollNextPod(1, 3, last=A), RollNextPod(2, 3, last=A)))
     requests = [m for m in executor.mutations if m[0] in ("annotate_pod", "move_leadership", "resume")]
+    requests = [m for m in requests if m[0] != "move_leadership" or m[-1] == B]  # B's pod is the first to restart.
     chosen = [("annotate_pod", victim, rollout_order.DELETION_COST, "-1000")] if minor == 22 else []
     assert requests == [*chosen, ("move_leadership", NB, B), ("resume", "ovn-central"), ("resume", "ovn-central")]
 

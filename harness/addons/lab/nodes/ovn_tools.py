@@ -118,7 +118,7 @@ class OvnTools:
         return 0
 
     async def _run_ovsdb_client(self, call: ProgramCall) -> int:
-        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation of the write probe.
+        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` for the write probe.
 
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
         The simulated ovn-northd copies that row to sb.
