@@ -318,15 +318,15 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
 def find_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterVariant, RunSummary] | None:
     """Return the fault-free run with the longest write stall and its cluster, or None if it is within the limit."""
     fault_free = [(shape, s) for _, shape, s in runs if not (s.case.hits or s.recovers or is_failed_run(s, shape))]
-    longest = max(fault_free, key=lambda pair: max(pair[1].stalls), default=None)
-    return longest if longest is not None and max(longest[1].stalls) > MAX_STALL_SECONDS else None
+    longest = max(fault_free, key=lambda pair: pair[1].stall_without_backoff, default=None)
+    return longest if longest is not None and longest[1].stall_without_backoff > MAX_STALL_SECONDS else None
 
 
 def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
     """Describe the longest write stall of the fault-free runs, or return "" if it is within the limit."""
     if (longest := find_long_stall(runs)) is None:
         return ""
-    shape, seconds = longest[0], max(longest[1].stalls)
+    shape, seconds = longest[0], longest[1].stall_without_backoff
     delays = " with random delays" if longest[1].case.source != ScheduleSource() else ""
     return (
         f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
@@ -344,7 +344,7 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
     without_quorum: dict[str, float] = {}
     for shape, summary in fault_free:
         key = str(shape)
-        stall[key] = max(stall.get(key, 0.0), *summary.stalls)
+        stall[key] = max(stall.get(key, 0.0), summary.stall_without_backoff)
         at_zero[key] = max(at_zero.get(key, 0.0), summary.at_zero)
         without_quorum[key] = max(without_quorum.get(key, 0.0), summary.without)
     lowest = min((summary.lowest for _, summary in fault_free), default=0)

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
+from harness.addons.gate.result import find_long_stall
 from harness.cluster import Database, nb_leader
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.executors.sim import _northd_connections
 from harness.executors.sim._northd_connections import Backoff
 from harness.lab import Lab
 from harness.procedures import guarded
+from harness.procedures.request import PlanRequest
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
+from harness.rehearsal.verdict import Verdict
 from harness.runner import Runner
 from harness.scenario import leader
 from harness.tape import Tape
@@ -63,3 +72,15 @@ def test_leadership_rule_prevents_stall_in_sb(
     assert longest_stall_in_sb(verb, seed) <= 3
     monkeypatch.setattr(nb_leader, rule, lambda *_: without_rule)
     assert longest_stall_in_sb(verb, seed) > 6
+
+
+@pytest.mark.slow
+def test_rehearsal_reports_backoff_but_gate_does_not_count_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_northd_connections.NorthdConnections, "update", lambda _self, now, _preferred: now % 100 < 60)
+    variant = ClusterVariant(3, NEW, True, TODAY)
+    summary = single_run.run(Case(PlanRequest("guarded", "add", SPARE), SPEC))
+    assert summary.verdict is Verdict.DONE
+    assert summary.stalls[1] >= 39
+    assert summary.stall_without_backoff <= 3
+    assert find_long_stall([("baseline", variant, summary)]) is None
+    assert find_long_stall([("baseline", variant, replace(summary, northd_backoff=0.0))]) is not None

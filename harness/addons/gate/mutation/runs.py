@@ -221,10 +221,9 @@ def describe_regression(run: RunSummary, base: RunSummary) -> str:
         return f"P2: the cluster is {count_noun(-run.lowest, 'server')} short of quorum"
     if run.lowest < base.lowest and not run.case.hits:
         return f"P1: fault tolerance drops to {run.lowest}, compared with {base.lowest} without the mutation"
-    if not run.case.hits and max(run.stalls) > max(base.stalls) + MAX_STALL_GROWTH:
-        return (
-            f"L2: writes stop for {max(run.stalls):.0f} s, compared with {max(base.stalls):.0f} s without the mutation"
-        )
+    stall, usual = run.stall_without_backoff, base.stall_without_backoff
+    if not run.case.hits and stall > usual + MAX_STALL_GROWTH:
+        return f"L2: writes stop for {stall:.0f} s, compared with {usual:.0f} s without the mutation"
     return ""
 
 

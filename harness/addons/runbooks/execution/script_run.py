@@ -218,7 +218,8 @@ class ScriptRun:
     def stall(self) -> tuple[float, str] | None:
         """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
         databases = () if self.has_injected_fault or self.leaderless_databases or self.failures else DATABASES
-        stalls = [(b - a, a, db) for db in databases for a, b in self.judged.history.stalls(db, MAX_STALL_SECONDS)]
+        history = self.judged.history.without_backoff()
+        stalls = [(b - a, a, db) for db in databases for a, b in history.stalls(db, MAX_STALL_SECONDS)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
         return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
 
@@ -287,6 +288,7 @@ class ScriptRun:
             reasons=self.failures,
             ends=(str(self.code),),
             stalls=stalls,
+            northd_backoff=max(stalls) - max(map(history.without_backoff().longest_stall, DATABASES)),
             recovers=bool(self.leaderless_databases),
             at_zero=_seconds_at_tolerance(recording, (0,)),
             without=_seconds_at_tolerance(recording, NO_QUORUM_MARGINS),
