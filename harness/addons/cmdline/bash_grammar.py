@@ -1,11 +1,12 @@
 """Parse Bash with tree-sitter-bash 0.25, and work around its differences from a real shell.
 
-The grammar differs in four ways:
+The grammar differs in five ways:
 
 - Inside double quotes, it includes preceding whitespace in an expansion.
 - It treats a ``$`` followed by whitespace as the start of an expansion.
 - It joins a line with two assignments to the next command, unless the line ends with a semicolon.
 - It parses ``a | b | c || d`` as ``a | { b | c || d; }``.
+- In an assignment such as ``a=$b.$c.$d``, it can take a ``$`` as literal text, and the rest as a command.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 _DOLLAR_PLACEHOLDER = "\ue003"
 """A placeholder for a literal ``$`` that does not start an expansion."""
 _RESERVED_WORDS = (b"then", b"elif", b"else", b"fi", b"do", b"done", b"esac", b"}")
+_SPLIT_EXPANSION = re.compile(rb"\$([A-Za-z_]\w*|[\d$])")
 EXPANSION_NODE_TYPES = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
 
 
@@ -40,7 +42,7 @@ def parse(text: str) -> Tree:
     # Scripts use a here-document without a command as a block comment. Add the no-op command so that it parses.
     text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)
     script = re.sub(
-        r"\$(?=\s)", _DOLLAR_PLACEHOLDER, re.sub(r"\b(fi|done|esac)[ \t](?=[ \t]*\})", r"\1;", text)
+        r"(?<!\$)\$(?=\s)", _DOLLAR_PLACEHOLDER, re.sub(r"\b(fi|done|esac)[ \t](?=[ \t]*\})", r"\1;", text)
     ).encode()
     tree = _parser().parse(script)
     missing = sorted(_find_missing_punctuation(tree.root_node, script), reverse=True)
@@ -68,6 +70,8 @@ def _find_missing_punctuation(root: Node, script: bytes) -> Iterator[tuple[int, 
             between = script[child.end_byte : after.start_byte].replace(b"\\\n", b"")
             if child.type == "variable_assignment" and b"\n" in between:
                 yield child.end_byte, b";"
+            elif child.type == "variable_assignment" and (name := _SPLIT_EXPANSION.match(script, child.end_byte - 1)):
+                yield from ((name.start(1), b"{"), (name.end(), b"}"))
 
 
 def has_syntax_error(node: Node) -> bool:

@@ -44,6 +44,16 @@ awk -F'[][]' 'NF > 1 {print $2}'
 awk '/last msg/ {if ($(NF-2) < 5000) n++} END {print n+0; exit n != 2}'
 awk 'NR>2 {gsub(/[()]/, "", $2); printf "%s%s", s, $2; s=","}'
 awk '!/at/'
+awk 'function host(a) {gsub(/^[a-z]+:.|.:[0-9]+.$/, "", a); return a} /at/ {print host($4), $4}'
+awk '{seen[$1, NF]++} END {for (k in seen) n++; print n, (("Role:", 2) in seen), ("x" in seen)}'
+awk 'END {print (unset == 0), (unset == ""), ("10" < "9"), ($1 == $1 ""), x[1] + 1, (1 in x)}'
+awk '{while (i < 9) {if (++i % 2) continue; if (i > 4) break; s = s i}} END {print s; exit NR}'
+awk 'function add(list, n, t) {t = n; list[t] = 1} BEGIN {a[0]; add(a, 5); delete a[0]; for (k in a) print k, t}'
+awk -v n=010 '{print (n == 10 ? "number" : "text"), $NF ~ /^[a-z]+$/; exit}'
+sort -t ' ' -rk 5,5
+sort -t : -k 3,3 -k 1,1r
+sed '\|[]/]|{ s/at/on/; s/.*/<&>/; }'
+{ read -r a b; f=x$1_y.$a.$(echo z).w; echo $f; }
 awk '$4 ~ /\.1]/ {print NR, $1}'
 awk '{split($4, p, ":"); print substr(p[2], 2, length(p[2]) - 2)}'
 awk '{for (i = 1; i <= NF; i++) if ($i == "msg") print $(i+1)}'
@@ -116,7 +126,7 @@ def test_interpreter_matches_bash(script: str) -> None:
     "script",
     [
         *("sleep 1 &", "sort -k2", "grep -r a .", "awk '{system(\"id\")}'", "awk '{print > \"f\"}'", "sed -n 'w f'"),
-        "jq '. * 1e9'",
+        *("awk '{getline; print}'", "jq '. * 1e9'"),
         *("jq -n env", "jq '$ENV'", """jq '"\\(env)"'""", """jq 'import "a" as a; .'""", "jq 'repeat(.)'"),
         *("a=x; while :; do a=$a$a; done", "a=(x); while :; do a+=(${a[@]}); done", "f() { f; }; f"),
         *("for a in b; do\ndone", "if true; then\nfi"),

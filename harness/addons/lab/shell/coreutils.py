@@ -24,16 +24,9 @@ from itertools import groupby, takewhile
 from typing import Any
 
 from harness.addons.lab.protocols import Sleep
-from harness.addons.lab.shell.expressions import (
-    Evaluator,
-    Left,
-    Parser,
-    SyntaxTree,
-    apply_printf,
-    to_number,
-    translate_posix_regex,
-    unescape,
-)
+from harness.addons.lab.shell._awk.compiler import compile_program
+from harness.addons.lab.shell._awk.runtime import AwkState
+from harness.addons.lab.shell.expressions import apply_printf, to_number, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes
 from harness.addons.lab.shell.interpreter import (
     Ended,
@@ -343,20 +336,28 @@ async def grep(call: ProgramCall) -> int:
 
 _SED_ADDRESS_PATTERN = r"\d+|\$|/(?:\\.|[^/])*/"
 _SED_COMMAND_PATTERN = re.compile(
-    rf"[\s;]*(?P<first>{_SED_ADDRESS_PATTERN})?(?:,(?P<last>{_SED_ADDRESS_PATTERN}))? *(?P<not>!?)(?:(?P<verb>[pdq])|"
-    r"s(?P<sign>.)(?P<old>(?:\\.|.)*?)(?P=sign)(?P<new>(?:\\.|.)*?)(?P=sign)(?P<flags>[gp]*))(?:\s*$|\s*[;\n])"
+    rf"[\s;]*(?P<first>{_SED_ADDRESS_PATTERN})?(?:,(?P<last>{_SED_ADDRESS_PATTERN}))? *(?P<not>!?)"
+    r"(?:(?P<verb>[pdq{}])|"
+    r"s(?P<sign>.)(?P<old>(?:\\.|.)*?)(?P=sign)(?P<new>(?:\\.|.)*?)(?P=sign)(?P<flags>[gp]*))(?:\s*$|\s*[;\n]|(?<=\{))"
 )
 
 
+def _normalize_sed_address(script: str) -> str:
+    r"""Return ``script`` with an address that has a custom delimiter, ``\|PATTERN|{``, in the form ``/PATTERN/{``."""
+    match = re.match(r"\\\|([^|]*)\|(?=\{)", script)
+    return "/{}/{}".format(match[1].replace("/", r"\/"), script[match.end() :]) if match else script
+
+
 async def sed(call: ProgramCall) -> int:
-    """Implement the sed commands ``s``, ``p``, ``d`` and ``q``, with addresses."""
+    """Implement the sed commands ``s``, ``p``, ``d`` and ``q``, with addresses and blocks that are not nested."""
     options, rest = split_options(call.words, "e", "nEri")
-    script = options["e"] if "e" in options else rest.pop(0)
+    script = _normalize_sed_address(options["e"] if "e" in options else rest.pop(0))
     commands, to_regex = (
         [*_SED_COMMAND_PATTERN.finditer(script)],
         partial(translate_posix_regex, extended=bool({"E", "r"} & options.keys())),
     )
-    if "".join(edit[0] for edit in commands) != script:
+    braces = "".join(edit["verb"] for edit in commands if edit["verb"] in ("{", "}"))
+    if "".join(edit[0] for edit in commands) != script or braces.replace("{}", ""):
         raise Unknown(f"sed {script}: not supported by the lab")
     lines, output, open_ranges, verb = await _read_lines(call, rest), list[str](), set[int](), ""
 
@@ -366,13 +367,17 @@ async def sed(call: ProgramCall) -> int:
         return address in (str(line_number), "$" * (line_number == len(lines)))
 
     for line_number, read in enumerate(lines, 1):  # noqa: B007
-        line, verb = read, ""
+        line, verb, is_skipping_block = read, "", False
         for edit in commands:
+            if is_skipping_block:
+                is_skipping_block = edit["verb"] != "}"
+                continue
             inside = edit.start() in open_ranges
             is_selected = inside or not edit["first"] or matches_address(edit["first"])
             open_ranges = open_ranges | {edit.start()} if is_selected and edit["last"] else open_ranges
             open_ranges -= {edit.start()} if inside and matches_address(edit["last"]) else set()
             if is_selected is bool(edit["not"]):
+                is_skipping_block = edit["verb"] == "{"
                 continue
             verb = edit["verb"]
             if not verb:
@@ -396,29 +401,13 @@ async def sed(call: ProgramCall) -> int:
 async def awk(call: ProgramCall) -> int:
     options, (text, *paths) = split_options(call.words, "Fv", "")
     assignments = dict(unescape(assignment).partition("=")[::2] for assignment in options.get("v", "").split("\n"))
-    variables = {"FS": unescape(options.get("F", " ")), "OFS": " ", "ORS": "\n", **assignments}
-    evaluator, parser, code = Evaluator(variables, call.shell.check_size_limits, whole=False), Parser(text), 0
-    rules: dict[str, list[SyntaxTree]] = {"BEGIN": [], "": [], "END": []}
-    while parser.next:
-        if not parser.accept_token(";", "\n"):
-            when = parser.accept_token("BEGIN", "END")
-            condition = ("value", 1.0) if parser.next == "{" else parser.parse_expression()
-            rules[when].append(
-                ("?", condition, parser.parse_statement() if parser.next == "{" else ("print",), ("block",))
-            )
-    lines, consumed = await _read_lines(call, paths) if rules[""] or rules["END"] else [], 0
-    for part in ([("BEGIN", ""), *(("", line) for line in lines)], [("END", "")]):
-        for index, (when, line) in enumerate(part):
-            if not when:
-                variables["NR"], consumed = str(index), consumed + len(line) + 1
-                evaluator.begin_line(line)
-            try:
-                evaluator.evaluate(("block", *rules[when]))
-            except Left as jump:
-                if jump.args[0] == "exit":
-                    code, call.shell.watcher.taken = jump.args[1], consumed
-                    break
-    call.write("".join(evaluator.printed))
+    program = compile_program(text)
+    state = AwkState({"FS": unescape(options.get("F", " ")), **assignments}, call.shell.check_size_limits)
+    lines = await _read_lines(call, paths) if program.reads_input else []
+    code, exited_at = program.run(state, lines)
+    if exited_at is not None:
+        call.shell.watcher.taken = sum(len(line) + 1 for line in lines[:exited_at])
+    call.write("".join(state.printed))
     return code
 
 
@@ -497,13 +486,26 @@ async def wc(call: ProgramCall) -> int:
 
 
 async def sort(call: ProgramCall) -> int:
-    options, paths = split_options(call.words, "", "runV")
+    options, paths = split_options(call.words, "tk", "runV")
     lines = sorted(await _read_lines(call, paths))
     if "V" in options:
         lines.sort(key=lambda line: re.sub(r"\d+", lambda digits: digits[0].zfill(20), line))
     lines.sort(key=to_number if "n" in options else lambda _: 0)
     lines = lines[::-1] if "r" in options else lines
+    if "k" in options:
+        _sort_by_keys(lines, options)
     return call.write_lines(dict.fromkeys(lines) if "u" in options else lines)
+
+
+def _sort_by_keys(lines: list[str], options: Mapping[str, str]) -> None:
+    """Implement ``sort -t SEPARATOR -k FIELD,FIELD[r]...``. Lines with equal keys keep their order."""
+    for key in reversed(options["k"].split("\n")):
+        match = re.fullmatch(r"(\d+),(\d+)(r?)", key)
+        if match is None or not options.get("t") or options.keys() & {"u", "n", "V"}:
+            raise Unknown(f"sort -k {key}: not supported by the lab")
+        fields = slice(int(match[1]) - 1, int(match[2]))
+        keys = {line: options["t"].join(line.split(options["t"])[fields]) for line in lines}
+        lines.sort(key=keys.__getitem__, reverse=bool(match[3]) or "r" in options)
 
 
 async def uniq(call: ProgramCall) -> int:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from functools import lru_cache
 from itertools import islice
 from typing import Protocol
 
@@ -51,8 +52,14 @@ class Scope(Protocol):
     def check_size_limits(self, size: int, length: int = 0) -> None: ...
 
 
+@lru_cache(maxsize=256)  # Polling loops expand the same long words repeatedly.
 def remove_quote_marks(text: str) -> str:
-    return text.translate(_UNMARK_TABLE)
+    return text if text.isascii() else text.translate(_UNMARK_TABLE)
+
+
+@lru_cache(maxsize=256)
+def _mark_quoted(text: str) -> str:
+    return text.translate(_MARK_QUOTED_TABLE)
 
 
 def glob_to_regex(text: str, *, stars: bool = True) -> str:
@@ -103,9 +110,7 @@ class WordExpander:
     async def expand_marked(self, node: Node, *, quoted: bool = False, splits: bool = True) -> str:
         text, kind = grammar.node_source(node), node.type
         if kind in ("raw_string", "ansi_c_string"):
-            return _QUOTES + (text[1:-1] if kind == "raw_string" else unescape(text[2:-1])).translate(
-                _MARK_QUOTED_TABLE
-            )
+            return _QUOTES + _mark_quoted(text[1:-1] if kind == "raw_string" else unescape(text[2:-1]))
         if re.match(r"\$\d\w", text) and kind == "simple_expansion":  # $1_db means $1 followed by _db.
             return await self.expand_text(f'"${{{text[1]}}}"' if quoted else f"${{{text[1]}}}") + text[2:]
         if kind in ("simple_expansion", "expansion"):
@@ -121,7 +126,7 @@ class WordExpander:
             return re.sub(r"\\(?:\n|(.))", lambda match: (match[1] or "").translate(_MARK_QUOTED_TABLE), text)
         self._shell.check_size_limits(sum(len(value) + 20 for value in values))
         if quoted:
-            return _GAP.join(_QUOTES + value.translate(_MARK_QUOTED_TABLE) for value in values)
+            return _GAP.join(_QUOTES + _mark_quoted(value) for value in values)
         separators = self._shell.variables.get("IFS", " \t\n") * splits
         return _GAP.join(values).translate(_NO_BRACES | dict.fromkeys(map(ord, separators), ord(_GAP)))
 
