@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import PlannedFault
-from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary, Verdict
 from harness.rehearsal.statistics import WorstValue
 from harness.report.page import Table
@@ -88,7 +88,7 @@ def _describe_hit(hit: PlannedFault) -> str:
 
 
 def describe_fault(name: str) -> str:
-    return FAULTS[name].words if name in FAULTS else "no fault"
+    return SELECTABLE_FAULTS[name].words if name in SELECTABLE_FAULTS else "no fault"
 
 
 def _format_seconds(seconds: float) -> str:

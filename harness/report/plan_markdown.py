@@ -32,8 +32,13 @@ from harness.runner.runner import can_roll_back
 from harness.util.quoting import clean
 
 
-def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: str = "") -> str:
-    """Return the complete Markdown document. ``lab`` names the lab that the plan is for, if any."""
+def render_runbook(
+    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: str = "", stalls: tuple[float, ...] = ()
+) -> str:
+    """Return the complete Markdown document. ``lab`` names the lab that the plan is for, if any.
+
+    ``stalls`` has the longest write stalls of nb and sb in a simulation of the document's commands, if they are known.
+    """
     out = [f"# ovn-central: {escape_prose(subject(plan))}", ""]
     if plan.refusals:
         out += ["**REFUSED: this plan failed its preflight checks. Do not run it.**", ""]
@@ -44,7 +49,7 @@ def render_runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
     out += [f"- Note: {escape_prose(note)}" for note in plan.notes]
     out += [f"- Check: {escape_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Requested by: ____ Approved by: ____ Change: ____ Time: ____", ""]
-    for title, lines in change_request_sections(plan, rows, view).items():
+    for title, lines in change_request_sections(plan, rows, view, stalls).items():
         out += [f"### {title}", ""]
         for parts in (clean(line).split("`") for line in lines):  # Commands are enclosed in backticks.
             out += [
@@ -138,11 +143,13 @@ IRREVERSIBLE_STEPS: dict[type[Step], str] = {
 """The irreversible step types, and what each one destroys."""
 
 
-def change_request_sections(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
+def change_request_sections(
+    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, stalls: tuple[float, ...] = ()
+) -> dict[str, list[str]]:
     """Return the plain-text lines of each change request section, by title. Commands are enclosed in backticks."""
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
     return {
-        "Impact": [*_impact_lines(plan, rows, view)],
+        "Impact": [*_impact_lines(plan, rows, view, stalls)],
         "Rollback": _rollback_lines(plan),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
@@ -151,6 +158,7 @@ def change_request_sections(plan: Plan, rows: tuple[StepForecast, ...], view: Cl
         ],
         "Evidence": [
             f"Before: `ovnswap rehearse {arguments}` tests the plan with injected faults.",
+            "`ovnswap rehearse FILE` and `ovnswap gate FILE` do the same with the commands of this document.",
             "After: `ovnswap history RUN --report run.html` records each step, its time and the user who ran it.",
             "That report also includes each server's status before and after the change, and the backup checksums.",
         ],
@@ -170,14 +178,15 @@ def _rollback_lines(plan: Plan) -> list[str]:
     return rollback
 
 
-def _impact_lines(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
+def _impact_lines(
+    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, stalls: tuple[float, ...]
+) -> Iterator[str]:
     """Yield the lines that describe the plan's duration, and its impact on the databases and on workloads."""
     times = estimate_durations(plan, view)
     if times.seconds:
-        waits = " and ".join(
-            f"{seconds:.0f} s in {name}" for name, seconds in zip(("nb", "sb"), times.longest_stalls, strict=False)
-        )
-        yield f"The change takes about {format_minutes(times.total)}. Writes pause for up to {waits} (simulated)."
+        waits = " and ".join(f"{seconds:.0f} s in {name}" for name, seconds in zip(("nb", "sb"), stalls, strict=False))
+        pause = f"Writes pause for up to {waits} (simulated)." if stalls else "The pause of writes was not measured."
+        yield f"The change takes about {format_minutes(times.total)}. {pause}"
     if rows:
         yield f"Server failures tolerated in the worst case: {format_lowest_tolerance(rows)}"
     yield from _workload_impact_lines(plan, view)

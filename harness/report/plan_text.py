@@ -9,6 +9,7 @@ from itertools import groupby
 from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CONTROLLER,
     PauseRollout,
@@ -80,6 +81,9 @@ def plan_lines(
     if plan.refusals and not details:
         return lines
     if identity is not None:
+        if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
+            lines += [StyledLine(""), StyledLine("NOT ENFORCED BY THESE COMMANDS", "phase")]
+            lines += [StyledLine(line) for text in unenforced for line in wrap_text(text, "- ", "  ")]
         lines += [StyledLine(""), StyledLine("VERIFY THE CLUSTER", "phase")]
         lines += [StyledLine(line) for text in identity.describe_check() for line in wrap_text(text)]
         lines += [StyledLine(INDENT + line, "command") for line in identity.format_check()]

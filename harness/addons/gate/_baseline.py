@@ -99,12 +99,13 @@ def _translate_cases(baseline: Subject, cases: Sequence[Case]) -> Iterator[tuple
             with closing(open_lab(replace(case, hits=()))) as lab:
                 view = lab.view()
                 request = baseline.bind(view, case.wanted.node)
+                export = baseline.bind_export(view, case.wanted.node, case)
                 plan = build_plan(request, view, lab.files)
                 hits = tuple(translate_fault(hit, build_plan(case.wanted, view, lab.files), plan) for hit in case.hits)
         except BadInput:
             continue
         pace = READING_SECONDS if is_script and not case.pace else case.pace
-        yield replace(case, wanted=request, hits=hits, pace=pace), case
+        yield replace(case, wanted=request, hits=hits, pace=pace, export=export), case
 
 
 def add_baseline_runs(

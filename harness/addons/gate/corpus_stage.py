@@ -132,6 +132,7 @@ def generate_corpus_cases(
                 new_case = replace(
                     blank, wanted=request, hits=hits, seed=reference.seed, pace=reference.pace, moved=reference.moved
                 )
+                new_case = replace(new_case, export=subject.bind_export(view, case.wanted.node, blank))
         except BadInput:  # The procedure does not apply to this cluster.
             continue
         if new_case not in seen:

@@ -38,6 +38,8 @@ from harness.addons.gate.runbook_names import RunbookNames
 from harness.addons.gate.stages import GateStage, StageCase
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
+from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, lint
 from harness.cluster import Versions
 from harness.cluster._explanation import Explanation
@@ -102,7 +104,20 @@ def gate_plan(
 
     ``baseline`` is a plan or a parsed runbook to compare with. Raise :class:`OvnswapError` if the plan applies to none
     of the test clusters, or if the baseline applies to none of the plan's.
+
+    The text of an export is executed. If the lab cannot do that, only its steps are tested, and it cannot pass.
     """
+    try:
+        result = _gate_plan(subject, settings, on_progress, baseline)
+    except UnsupportedExport as error:
+        result = _gate_plan(subject.without_export(), settings, on_progress, baseline and baseline.without_export())
+        return replace(result, unexecuted_export=f"{error.seen}: {error.why}")
+    return replace(result, way=INTERPRETER_METHOD) if subject.runs_export and result.runs else result
+
+
+def _gate_plan(
+    subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
+) -> GateResult:
     started_at = settings.clock()
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}

@@ -20,10 +20,13 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
 
     When a plan stops, a rehearsal runs it again. A plan that cannot be regenerated restarts from step 1, and its
     preflight checks then refuse the half-finished change. That refusal hides the step that really failed.
+    If an export is stuck without a fault, the reason is replaced too, because it only names something left undone.
     """
-    if failure.verdict is not Verdict.REFUSED:
+    case = failure.shortest_run.case
+    is_stuck_export = failure.verdict is Verdict.STUCK and case.export is not None and not case.hits
+    if failure.verdict is not Verdict.REFUSED and not is_stuck_export:
         return failure
-    summary, recording = single_run.run_recorded(failure.shortest_run.case)
+    summary, recording = single_run.run_recorded(case)
     if (step := first_failed_step(recording)) is None:
         return replace(failure, shortest_run=summary, simulated_recording=recording)
     reason = f"the plan stops at step {step.number} ({step.title}): {step.reply}"

@@ -38,6 +38,7 @@ def replay_failure(
     if reason := executors.unavailable_reason("ovsdb"):
         return replace(failure, replay_skip_reason=f"not run on real servers: {reason}")
     case = replace(case, spec=replace(case.spec, time_scale=time_scale)).with_schedule(ScheduleSource())
+    case = replace(case, export=None)  # The built-in shell runs only in simulated time, so replay an export's steps.
     simulated = failure.simulated_recording or single_run.run_recorded(failure.shortest_run.case)[1]
     failure = replace(failure, simulated_recording=simulated)
     expected = (simulated.ended - simulated.started) * time_scale

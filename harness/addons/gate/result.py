@@ -173,6 +173,8 @@ class GateResult:
     """The number of clusters that had at least one run. A small budget may not reach all ``variants``."""
     long_stall_explanation: Explanation | None = None
     """The explanation of the stall that ``long_stall_description`` describes."""
+    unexecuted_export: str = ""
+    """The reason why only the steps of an export were tested instead of its text, or ""."""
 
     @property
     def coverage_level(self) -> str:
@@ -218,6 +220,8 @@ class GateResult:
             return "the gate cannot simulate a plan that rebuilds a database from a single copy"
         if reason := explain_not_simulated(self.findings, self.refused):
             return reason
+        if self.unexecuted_export:
+            return f"only the steps were tested, as ovnswap apply runs them ({self.unexecuted_export})"
         if self.is_idle:
             return (
                 "the program changes only a broken cluster, so no faults were injected; to inject some, run "

@@ -23,7 +23,9 @@ from harness.addons.gate.cluster_matrix import (
 )
 from harness.addons.runbooks import lint
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.execution._exports.text import ExportedText
 from harness.addons.runbooks.formats.exported_plans import is_export
+from harness.addons.runbooks.formats.source_file import decode
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
 from harness.cluster import ClusterView, Versions
@@ -92,6 +94,8 @@ class Subject:
     """The code of a Python procedure."""
     saved_plan: tuple[Plan, tuple[int, ...]] | None = None
     """The plan in a JSON or YAML file, and the line of each step."""
+    runs_export: bool = False
+    """Whether the file is an export whose text is executed, instead of its steps."""
     _plan_cache: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)
 
     @classmethod
@@ -101,7 +105,7 @@ class Subject:
 
     @property
     def is_plan(self) -> bool:
-        """Whether the subject is a plan, whose steps are executed directly instead of being interpreted from text."""
+        """Whether the subject is a plan or an export of one, so that faults are injected at its steps."""
         return not self.file or self.saved_plan is not None or is_export(self.data)
 
     @property
@@ -154,7 +158,7 @@ class Subject:
                     node = self.example_cluster.node
                 request = self.bind(view, node)
                 build_plan(request, view, lab.files)
-            self._plan_cache[variant, seed] = replace(blank, wanted=request)
+            self._plan_cache[variant, seed] = replace(blank, wanted=request, export=self.bind_export(view, node, blank))
         case = self._plan_cache[variant, seed]
         return replace(
             case, pace=max(pace, KUBECTL_SECONDS) if case.wanted.procedure == ProcedureName.RUNBOOK else pace
@@ -231,6 +235,18 @@ class Subject:
         if saved is None:
             return PlanRequest.from_fixed_plan(self.read(view, node).simulated_plan())
         return request_for_plan(translate_plan(saved[0], view, node), view)
+
+    def bind_export(self, view: ClusterView, node: str, case: Case) -> ExportedText | None:
+        """Return the text to execute for ``node`` in the cluster ``view`` of ``case``, or None to execute the steps."""
+        saved = runbook.read_saved_plan(self.data, self.file) if self.runs_export else None
+        if saved is None:
+            return None
+        plan = translate_plan(saved[0], view, node)
+        return ExportedText(self.file, decode(self.data, self.file), *saved, plan, case.spec.members)
+
+    def without_export(self) -> Subject:
+        """Return a copy that executes the steps of an export instead of its text."""
+        return replace(self, runs_export=False, _plan_cache={})
 
 
 def _find_spare_node(view: ClusterView) -> str:
@@ -370,6 +386,7 @@ def subjects_from_file(
                 members,
                 base=base,
                 cluster_files=cluster_files,
+                runs_export=True,
             )
         ]
     else:

@@ -293,7 +293,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     every injection point, and pairs of faults. It then replays the worst run on real ovsdb-server processes.
 
     Documents and shell scripts are interpreted as written, with each ARGUMENT, on clusters that have the nodes they
-    name. Playbooks, Makefiles and Python programs run in a bubblewrap sandbox. Without one, they are only analyzed.
+    name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap
+    sandbox. Without one, they are only analyzed.
 
     With --mutants, the gate injects one bug at a time, and counts the mutants that it fails in a short test. Add
     --against to measure it with a baseline. --runs N samples N mutants. The exit code is 1 if the gate fails fewer than
@@ -494,7 +495,7 @@ def _load_input(name: str, options: GateOptions, user_cluster: ClusterSpec | Non
     if Path(name).is_file() and is_saved_plan(read_bytes(name)):
         return _GateInput(_load_subjects(name, options, user_cluster))
     check_not_procedure_module(name)
-    # An exported plan is tested by running its steps, even if it was exported as a shell script.
+    # An export is executed step by step like a plan, even if it is a shell script.
     if Path(name).is_file() and is_export(content := read_bytes(name)):
         with parsing_file(name):
             rejected = reject_unreadable_export(content, name)

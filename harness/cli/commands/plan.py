@@ -15,6 +15,7 @@ from harness.cli.options.common import combine_options, details_option, files_ar
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
+from harness.cluster import ClusterView
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode
@@ -23,7 +24,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
-from harness.rehearsal.durations import estimate_durations
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data as data
 from harness.report._cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
@@ -86,10 +87,12 @@ def _plan(
         from harness.operations.apply import check_release
 
         check_release(new_plan, snapshot.view)
-    format_lines = partial(_format_plan, new_plan, snapshot, source, commands=commands, details=details)
+    route = "md" if commands and form == FORMATS[0] else form  # A runbook has the same commands.
+    times = UNKNOWN_DURATIONS if form == "json" and path is None else _estimate_route(new_plan, snapshot.view, route)
+    format_lines = partial(_format_plan, new_plan, snapshot, source, times, commands=commands, details=details)
     next_commands = [same_cluster.suggest(command, *request.arguments) for command in ("rehearse", "apply")]
     if form != FORMATS[0]:
-        write(_export(new_plan, snapshot, form, source), path)
+        write(_export(new_plan, snapshot, form, source, times), path)
     else:
         show(format_lines(next_commands, steps=path is not None), path)
     if path is not None:
@@ -98,7 +101,7 @@ def _plan(
             next_commands = (
                 same_cluster.commands_for_saved_plan(file_name)
                 if form == "json"
-                else [next_commands[0], f"sh {word(file_name)}"]
+                else [same_cluster.suggest("rehearse", file_name), f"sh {word(file_name)}"]
             )
         for line in format_lines(next_commands):
             print_message(line)
@@ -127,7 +130,22 @@ def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: Cluste
         raise BadInput(error.seen, why=error.why, todo=hint) from None
 
 
-def _export(new_plan: Plan, snapshot: ClusterSnapshot, output_format: str, source: ClusterSource) -> str:
+def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Durations:
+    """Simulate the plan. For a script or printed commands, the write stalls are those of that text."""
+    times = estimate_durations(new_plan, view)
+    if output_format not in ("sh", "md") or not times.longest_stalls:
+        return times
+    from harness.addons.runbooks.execution._exports.stalls import with_export_stalls
+    from harness.report.plan_markdown import render_runbook
+    from harness.report.plan_script import render_script
+
+    render = render_script if output_format == "sh" else render_runbook
+    return with_export_stalls(times, render(new_plan, new_plan.forecast(view), view), new_plan, view)
+
+
+def _export(
+    new_plan: Plan, snapshot: ClusterSnapshot, output_format: str, source: ClusterSource, times: Durations
+) -> str:
     """Export the plan as JSON, a shell script or a Markdown runbook."""
     rows, lab, example_notice = new_plan.forecast(snapshot.view), source.lab_description, source.example_lines()
     if output_format == "json":
@@ -138,13 +156,11 @@ def _export(new_plan: Plan, snapshot: ClusterSnapshot, output_format: str, sourc
     if output_format == "sh":
         from harness.report.plan_script import render_script
 
-        first, rest = render_script(
-            new_plan, rows, snapshot.view, estimate_durations(new_plan, snapshot.view), lab
-        ).split("\n", 1)
+        first, rest = render_script(new_plan, rows, snapshot.view, times, lab).split("\n", 1)
         return "\n".join([first, *(f"# {line}" for line in example_notice), rest])
     from harness.report.plan_markdown import render_runbook
 
-    markdown = render_runbook(new_plan, rows, snapshot.view, lab)
+    markdown = render_runbook(new_plan, rows, snapshot.view, lab, times.longest_stalls)
     return (
         f"Example only: this plan is for a simulated cluster, not for yours.\n\n{markdown}"
         if example_notice
@@ -156,6 +172,7 @@ def _format_plan(
     new_plan: Plan,
     snapshot: ClusterSnapshot,
     source: ClusterSource,
+    times: Durations,
     next_commands: list[str],
     *,
     commands: bool,
@@ -177,10 +194,7 @@ def _format_plan(
         checks=add_cluster_arguments_to_checks(new_plan.checks),
         notes=tuple(map(add_cluster_arguments, new_plan.notes)),
     )
-    times, next_commands = (
-        estimate_durations(new_plan, snapshot.view),
-        [] if example_notice or new_plan.refusals else next_commands,
-    )
+    next_commands = [] if example_notice or new_plan.refusals else next_commands
     lines = [*(StyledLine(line, "warning") for line in example_notice), *([StyledLine("")] if example_notice else [])]
     if steps or step_commands or details:
         identity = ClusterIdentity.from_plan(new_plan, snapshot.view) if step_commands else None

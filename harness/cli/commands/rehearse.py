@@ -53,7 +53,7 @@ from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayA
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES
+from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
@@ -80,8 +80,9 @@ def rehearse() -> None:
     cluster exists, the procedure itself never causes quorum loss, and it either finishes or refuses with a reason. The
     exit code is 1 if any run fails.
 
-    PLAN is a plan saved with `ovnswap plan -o json`, or any runbook that `ovnswap lint` accepts. To model the lab on
-    your cluster, pass a cluster file with --from, or use --backend kube. A real cluster is only read, never changed.
+    PLAN is a plan saved with `ovnswap plan -o json`, or any runbook that `ovnswap lint` accepts. The commands of an
+    exported plan.sh or plan.md are executed as written. To model the lab on your cluster, pass a cluster file with
+    --from, or use --backend kube. A real cluster is only read, never changed.
 
     With --backend kind, the cases from --at or --runs run on real pods in a temporary cluster. Each result is shown
     next to the simulator's prediction.
@@ -126,8 +127,10 @@ _options = combine_options(
         metavar="N",
         help="Maximum number of runs, spread across all injection points. kind: the riskiest runs.",
     ),
-    click.option("--faults", metavar="A,B", help=f"Inject only these fault types. Choices: {', '.join(FAULTS)}."),
     click.option("--keep-cluster", is_flag=True, help="kind: keep the cluster, so that the next rehearsal reuses it."),
+    click.option(
+        "--faults", metavar="A,B", help=f"Inject only these fault types. Choices: {', '.join(SELECTABLE_FAULTS)}."
+    ),
     help_section(
         ADVANCED_SECTION,
         aliased_option(
@@ -282,6 +285,10 @@ def _rehearse(
     case = Case(
         change, spec, (), source.options.seed, pace=options.pace, moved=options.another_leads, core=options.core
     )
+    if runbook is not None:
+        from harness.cli import _export_rehearsal
+
+        case = _export_rehearsal.add_export(case, runbook, source.backend)
     selection = (runbook.node, runbook.verb) if runbook else ("", "")
     replay_arguments = ReplayArguments(
         file or change.subject,
@@ -325,10 +332,21 @@ def _rehearse(
                 from harness.cli import _kind_rehearsal
             request = replace(request, case=replace(case, hits=planned_faults))
             context.exit(_kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
-        context.exit(rehearsing.run(request, options, LabOrigin(lab.collected_at, lab.assumptions)))
+        context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions)))
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
         raise
+
+
+def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin) -> ExitCode:
+    """Run the full rehearsal. An export whose text cannot be executed does not pass, even if its steps do."""
+    if request.case.export is None:
+        return rehearsing.run(request, options, origin)
+    from harness.cli._export_rehearsal import check_export
+
+    case = check_export(request.case)
+    code = rehearsing.run(replace(request, case=case), options, origin)
+    return ExitCode.INCONCLUSIVE if code is ExitCode.OK and case.export is None else code
 
 
 def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -> tuple[PlannedFault, ...]:
@@ -489,7 +507,12 @@ def _run_once(
             raise BadInput(f"--at {fault}: node {fault.node} not found", todo=todo)
     try:
         with live_events(backend) as recorder:
-            summary = single_run.run(translate_to_backend(case, backend), backend, tell=True, recorder=recorder)
+            if case.export is None:
+                summary = single_run.run(translate_to_backend(case, backend), backend, tell=True, recorder=recorder)
+            else:
+                from harness.cli._export_rehearsal import run_once
+
+                summary = run_once(case)
     except WaitTimeout as timeout:
         raise OvnswapError(
             f"the lab failed to start: {timeout}", todo="increase --time-scale, then try again"
@@ -516,8 +539,10 @@ def _run_once(
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
-    if summary.verdict is single_run.Verdict.REFUSED and is_fault_free and is_python_procedure(case.wanted.procedure):
-        print_message("the run failed: a Python procedure must complete if no fault is injected")
+    must_complete = is_python_procedure(case.wanted.procedure) or summary.case.export is not None
+    if summary.verdict is single_run.Verdict.REFUSED and is_fault_free and must_complete:
+        subject = "a Python procedure" if summary.case.export is None else "an export"
+        print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:
         with closing(open_lab(case)) as lab:

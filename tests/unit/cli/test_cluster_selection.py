@@ -26,7 +26,9 @@ REMOVE = ("remove", OLD_NODE)
 BY_CONTEXT = "--backend kube --context NAME"
 
 
-@pytest.mark.parametrize("arguments", [("status",), ("plan", *REMOVE), ("plan", *REMOVE, "-o", "sh")])
+@pytest.mark.parametrize(
+    "arguments", [("status",), ("plan", *REMOVE), pytest.param(("plan", *REMOVE, "-o", "sh"), marks=pytest.mark.slow)]
+)
 def test_output_for_example_cluster_starts_with_notice(arguments: tuple[str, ...]) -> None:
     command_line = " ".join(arguments)
     result = ovnswap(*arguments)

@@ -67,6 +67,7 @@ def test_saved_plan_supplies_software_versions_for_lab(tmp_path: Path, command: 
 
 
 @pytest.mark.parametrize("name", ["plan.json", "plan.md", "plan.sh"])
+@pytest.mark.slow
 def test_saved_plan_without_releases_uses_original_defaults(tmp_path: Path, name: str) -> None:
     path = Path(save_plan(tmp_path / name))
     if path.suffix == ".json":

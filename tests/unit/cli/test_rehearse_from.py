@@ -184,6 +184,7 @@ def test_runbook_target_is_not_checked_for_membership_if_no_server_responds() ->
 
 
 @pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
+@pytest.mark.slow
 def test_exported_plan_is_rehearsed_and_linted_as_plan(name: str, tmp_path: Path) -> None:
     """An interrupted plan is rebuilt instead of repeated, so running it again after it has finished changes nothing."""
     path = str(tmp_path / name)
@@ -240,6 +241,7 @@ def test_lint_maps_unknown_node_to_lab_node_with_same_role(tmp_path: Path) -> No
     assert "remove kube-ovn-control-plane3:" in linted.stdout
 
 
+@pytest.mark.slow
 def test_exported_plan_passes_rehearsal_on_other_releases(tmp_path: Path) -> None:
     """The plan controls the rollout itself. A second run may be refused, because the new node has files by then."""
     page = str(tmp_path / "plan.md")

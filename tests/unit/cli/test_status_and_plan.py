@@ -157,6 +157,7 @@ def test_json_plan_can_be_loaded() -> None:
 
 
 @pytest.mark.parametrize(("name", "start"), [("plan.json", "{"), ("plan.sh", "#!/bin/sh"), ("plan.md", "# ")])
+@pytest.mark.slow
 def test_file_extension_selects_plan_format(name: str, start: str, tmp_path: Path) -> None:
     result = ovnswap("plan", "remove", OLD_NODE, *TEXT, "-f", str(tmp_path / name))
     assert result.exit_code == 0

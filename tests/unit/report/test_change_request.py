@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.cli import OLD_NODE, SIM, ovnswap
 
 LOST = "kube-ovn-control-plane3"
@@ -38,6 +40,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
 IRREVERSIBLE = "Point of no return"
 
 
+@pytest.mark.slow
 def test_add_plan_can_be_rolled_back_at_any_step(tmp_path: Path) -> None:
     page = change_request(tmp_path, "add", "kube-ovn-control-plane4")
     assert "`ovnswap abort --rollback`" in page

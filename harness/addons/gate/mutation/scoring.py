@@ -217,6 +217,7 @@ def score_plan_mutants(
     ``settings.runs`` limits the number of mutants.
     """
     is_expired = partial(replace(settings, should_stop=stopped).is_expired, settings.clock())
+    subject, baseline = subject.without_export(), baseline and baseline.without_export()  # Mutants are made of steps.
     mutant_gate = _MutantGate.prepare(subject, replace(settings, should_stop=is_expired), baseline, run_limit)
     names = mutant_gate.list_mutations()
     results = worker_pool.ordered_map(

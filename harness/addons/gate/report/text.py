@@ -95,7 +95,8 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     yield f"tested: {tested}{stop_reason}"
     if not details:
         return
-    yield "the file was run without conversion to a plan" if result.way else f"plan: {result.digest}"
+    is_plan = result.subject.runs_export or not result.way
+    yield f"plan: {result.digest}" if is_plan else "the file was run without conversion to a plan"
     yield from (
         f"skipped {shape.description}: {clean(reason)}"
         for shape, reason in result.skipped_variants[:MAX_SHOWN_FAILURES]
@@ -284,7 +285,7 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         tested.verb if tested.shares_file else "",
         case.wanted.node,
     )
-    if not is_script and (not tested.file or case.wanted.given is None):
+    if not is_script and case.export is None and (not tested.file or case.wanted.given is None):
         return ReplayArguments(subject(case))
     uses_own_cluster = bool(case.spec.nodes) or (False if node else None)
     return ReplayArguments(

@@ -146,7 +146,7 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
     assert subject.case(result.variants[0]).wanted.given is not None
     assert result.verdict == FAILED
     assert "ONE-DATABASE" in {entry.rule for entry in result.errors}
-    assert (result.failures[0].verdict.value, result.failures[0].stages[0]) == ("refused", "calm")
+    assert (result.failures[0].verdict.value, result.failures[0].stages[0]) == ("stuck", "calm")
 
 
 def test_documented_removal_fails_gate() -> None:

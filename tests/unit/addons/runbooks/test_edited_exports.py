@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from contextlib import closing
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -12,9 +13,14 @@ from typing import Any
 import pytest
 
 from harness.addons.runbooks.formats import exported_plans as plan_export
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.executors import create
 from harness.procedures import steps
-from tests.support.cli import SIM, ovnswap
+from harness.procedures.request import PlanRequest, build_plan
+from harness.report.plan_markdown import render_runbook
+from harness.report.plan_script import render_script
+from tests.support.cli import ovnswap
 
 OLD, NEW = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 ONE_RUN = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kubernetes", "1.20", "--ovs", "3.1")
@@ -25,7 +31,11 @@ BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup"
 
 @cache
 def export(form: str) -> str:
-    return ovnswap("plan", "replace", OLD, "--with", NEW, *SIM, "-o", form).stdout
+    """Render the export directly, because ``ovnswap plan`` would also simulate its commands."""
+    with closing(create("sim", ClusterSpec(spares=1))) as lab:
+        view = lab.view()
+        plan = build_plan(PlanRequest("guarded", "replace", OLD, NEW), view, lab.files)
+    return (render_script if form == "sh" else render_runbook)(plan, plan.forecast(view), view)
 
 
 def edit(form: str, old: str, new: str) -> str:
