@@ -148,7 +148,8 @@ LEADER_MOVED = SafetyRule(
 )
 LEADERS_LISTED = SafetyRule(
     "LEADERS-LISTED",
-    "Both leaders stay in the NODE_IPS of every running or starting pod, whenever that is possible.",
+    "Whenever possible, both leaders leave the old node before a pod that does not list it starts, and the leader of "
+    "nb stays where the active ovn-northd lists it.",
     (steps.RollNextPod, steps.Remove, steps.KeepTogether),
     apply="Transfers leadership before each step and at each poll.",
     guide=_SAME_TRANSFERS,
