@@ -295,7 +295,7 @@ def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
         lines[0] += f" leaving={word(leaving)} joining={word(joining)}"
     accepts_stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in steps)
     lines.append(f"old_ips={word(' '.join(_find_old_addresses(steps)))}")
-    lines.append(f"accept_stall={word('yes' if accepts_stall else '')} ignored_ip=''")
+    lines.append(f"accept_stall={word('yes' if accepts_stall else '')} ignored_ip='' victim_node='' is_restarting=''")
     if view.knows(Fact.LABEL):
         lines.append(f"label={word('='.join(view.label))}")
     else:

@@ -17,10 +17,15 @@ stale() (
     [ "$(k get "$1" -o 'jsonpath={.status.desiredNumberScheduled}')" = 0 ] ||
     query_failed "error: failed to list any pod with the label app=$app"
   echo "$rows" |
-    awk -F'|' -v live="$live" -v new="$new" -v only="$2" '
-      index(live, " " $2 " ") == 0 { next }
+    awk -F'|' -v live="$live" -v new="$new" -v only="$2" -v kind="$1" '
+      $2 == "" || index(live, " " $2 " ") == 0 { next }
+      { scheduled++ }
       $5 "" != new "" && $3 == "" { print $1 " has old OVN_DB_IPS"; next }
-      only == "" && ($4 != "True" || $3) { print $1 " is not Ready" }'
+      only == "" && ($4 != "True" || $3) { print $1 " is not Ready" }
+      END {
+        if (scheduled == 0 && kind ~ /^deployment/)
+          print "no pod is on a Ready node"
+      }'
 )
 
 wait_clients() { until_so 600 "$1" stale "deployment/$1"; }

@@ -143,7 +143,8 @@ trouble() (
     why=$(trouble_of "$db" "$@")
     [ -z "$why" ] || { echo "$db: $why"; break; }
   done
-  keep_nb_listed || exit 0
+  # Just before a pod is deleted, a transfer could make its server the leader.
+  [ -n "$is_restarting" ] || keep_nb_listed || exit 0
   [ -z "$why" ] || exit 0
   keep_together
 )

@@ -19,15 +19,14 @@ keep_together() (
   echo "the two leaders are on $leaving and $joining, which cannot connect"
 )
 
-# keep_nb_listed: keep the leader of nb in every pod's NODE_IPS, and in that of
-# the next pod. Otherwise ovn-northd may stall sb, and a pod cannot start if
-# OVN_VERSION_COMPATIBILITY is set. Starting pods take precedence. Running pods
-# do not count while a server is stopping, because it could become the leader.
-# If the leader is missing, transfer leadership, print why and fail.
-keep_nb_listed() (
-  rows=$(pods) || query_failed "$rows"
-  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
-  unlisted=$(echo "$rows" | awk -F'|' -v new="$new" '
+# unlisted_nodes ROWS IPS [SB_IP]: print the nodes that must not lead nb, or
+# nothing if no other node could. ROWS is the output of `pods`, and IPS is the
+# Deployment's NODE_IPS. The leader must be in the NODE_IPS of the next pod, and
+# of every running pod that lists SB_IP. Starting pods take precedence. Running
+# pods do not count while a server is stopping, because it could become the
+# leader. The pod on $victim_node is about to be deleted, and is ignored.
+unlisted_nodes() {
+  echo "$1" | awk -F'|' -v new="$2" -v sb="$3" -v victim="$victim_node" '
     function has(list, ip) { return index("," list ",", "," ip ",") }
     function report(count,  node, i, missing, out, listed) {
       for (node in ready) {
@@ -38,7 +37,9 @@ keep_nb_listed() (
       if (listed) print out
       return listed
     }
-    $7 == "" && $5 == "True" { ready[$2] = $3; running[$2] = $8 }
+    victim != "" && $2 == victim { next }
+    $7 == "" && $5 == "True" { ready[$2] = $3 }
+    $7 == "" && $5 == "True" && (sb == "" || has($8, sb)) { running[$2] = $8 }
     $7 != "" && $5 == "True" { stopping[$2] = 1 }
     $7 == "" && $5 != "True" && has($8, $3) && has(new, $3) { lists[++n] = $8 }
     END {
@@ -47,13 +48,24 @@ keep_nb_listed() (
       for (node in running) lists[++all] = running[node]
       for (node in stopping) if ((node in ready) == 0) all = n
       if (report(all) == 0) report(n)
-    }')
+    }'
+}
+
+# keep_nb_listed: keep the leader of nb where the pods find it. Otherwise
+# ovn-northd may stall sb, and a pod cannot start if OVN_VERSION_COMPATIBILITY
+# is set. If the leader is missing, transfer leadership, print why and fail.
+keep_nb_listed() (
+  rows=$(pods) || query_failed "$rows"
+  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
+  unlisted=$(unlisted_nodes "$rows" "$new")
   [ -n "$unlisted" ] || exit 0
   leader=$(ask nb | read_raft leader)
-  case $unlisted in
-    *" $leader "*) [ -n "$leader" ] || exit 0 ;;
-    *) exit 0 ;;
-  esac
+  [ -n "$leader" ] || exit 0
+  case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
+  # Only an ovn-northd that lists the leader of sb can become the active one.
+  sb_ip=$(address_of "$(ask sb | read_raft leader)")
+  unlisted=$(unlisted_nodes "$rows" "$new" "${sb_ip:-none}")
+  case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
   transfer_leadership nb "$leader"
   query_failed "nb leader $leader is not in NODE_IPS of every pod"
 )
@@ -65,15 +77,19 @@ leads() (
     transfer_leadership "$db" "$1"
     echo "$1 is still the $db leader"
   done
-  keep_nb_listed || exit 0
 )
 
 # move_leaders NODE: try for 20 seconds to move leadership away from NODE. This
 # is optional, because it only saves the clients from waiting for an election.
-move_leaders() {
-  until_so 20 'a leadership transfer' leads "$1" ||
-    say '  Continuing without the transfer, so writes may pause briefly.'
-}
+# If the successor is not listed, pass the leadership of nb on only once. OVSDB
+# may return it to NODE every time, and await_new_pod tries again.
+move_leaders() (
+  victim_node=$1
+  until_so 20 'a leadership transfer' leads "$1" && {
+    keep_nb_listed >/dev/null ||
+      { sleep 3; until_so 20 'a leadership transfer' leads "$1"; }
+  } || say '  Continuing without the transfer, so writes may pause briefly.'
+)
 
 # keep_sb_listed: keep the leader of sb where every ovn-northd finds it. An
 # ovn-northd that does not list the leader backs off, and can stall sb for up to

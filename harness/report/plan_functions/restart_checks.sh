@@ -70,6 +70,7 @@ restart_problem() (
 # reason. The servers at $ignored_ip may be down. The health check is
 # repeated, because checking a large file can take a minute.
 restart_blocker() (
+  is_restarting=yes
   require_health
   candidates=$("$@") || query_failed "$candidates"
   label_problem && restart_problem "$candidates" && require_health
@@ -116,8 +117,10 @@ next_pods() (
 )
 
 # new_node_pod IP: fail unless the rollout deletes a pod that is not a member's
-# next, so that the new node at IP joins before any member restarts.
+# next, so that the new node at IP joins before any member restarts. The new pod
+# must also list the leader of nb.
 new_node_pod() (
+  keep_nb_listed || exit
   old=$(old_pods) || query_failed "$old"
   members=$(ask nb | read_raft members | tr '\n' ' ')
   echo "$old" | awk -F'|' -v ip="$1" -v members=" $members" '

@@ -33,8 +33,8 @@ SHORT_WAITS = "sleep() { case ${left-} in [2-9][0-9] | [1-9][0-9][0-9]) left=9 ;
 """A stub that skips each long wait to its last polls."""
 
 
-def create_lab(members: int = 3, begin: tuple[tuple[str, str], ...] = ()) -> Lab:
-    spec = ClusterSpec(members=members, spares=1, begin=begin, versions=Versions((1, 30), "v1.13.15", "3.5"))
+def create_lab(members: int = 3, ovs: str = "3.5", begin: tuple[tuple[str, str], ...] = ()) -> Lab:
+    spec = ClusterSpec(members=members, spares=1, begin=begin, versions=Versions((1, 30), "v1.13.15", ovs))
     lab = Lab(spec, Tape(seed=5))
     lab.sleep(60.0)
     inject_initial_faults(lab, spec)
@@ -91,6 +91,19 @@ def test_old_node_leads_no_database_when_new_pod_starts(tmp_path: Path) -> None:
     code, _ = change.run_step(tmp_path, "advance_rollout() { person; }")
     assert code == PROMPTED
     assert leaders(change.lab) <= {A, B}
+
+
+@pytest.mark.parametrize("leader", [A, B])
+def test_pod_leads_no_database_when_deleted_although_its_successor_is_unlisted(leader: str, tmp_path: Path) -> None:
+    """OVSDB may pass leadership back and forth between the old node and the pod that is about to be deleted."""
+    change = Change(create_lab(ovs="3.1"), ("remove", leader), steps.RollNextPod)
+    code, calls = change.run_step(tmp_path, "advance_rollout() { person; }")
+    assert code == PROMPTED
+    victim = re.search(r"annotate pod (\S+)", calls)[1]
+    assert {pod.node for pod in change.lab.view().pods_of(CENTRAL) if pod.name == victim}.isdisjoint(
+        leaders(change.lab)
+    )
+    assert calls.count("ovnnb_db.ctl cluster/failure-test") <= 4
 
 
 def test_sb_leader_leaves_old_node_before_nb_kick(tmp_path: Path) -> None:

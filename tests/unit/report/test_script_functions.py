@@ -175,8 +175,8 @@ def test_script_transfers_nb_leadership_for_northd_unless_server_is_stopping(row
     pods = " ".join(f"'{row}'" for row in [*rows, pod_row(3, NEW_LIST)])
     stubs = f"""pods() {{ printf '%s\\n' {pods}; }}
 ips() {{ echo {NEW_LIST}; }}
-ask() {{ :; }}
-read_raft() {{ echo node3; }}
+ask() {{ echo "$1"; }}
+read_raft() {{ sed 's/nb/node3/; s/sb/node1/'; }}
 transfer_leadership() {{ echo "transfer $*"; }}"""
     text = f"{required_functions(['keep_nb_listed'])}\n{stubs}\nkeep_nb_listed"
     done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=False, timeout=60)
@@ -205,6 +205,15 @@ def test_script_does_not_scale_down_while_old_pod_is_ready_and_remaining_pod_is_
     stubs = f"old_ips=10.0.0.3\npods() {{ printf '%s\\n' {shlex.join(rows)}; }}"
     text = f"{required_functions(['scale_in 2'])}\n{stubs}\nscale_in_blocker 2"
     assert subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60).stdout
+
+
+@pytest.mark.parametrize(("pods", "waits"), [("one|node1||True|new two|||False|new", False), ("two|||False|new", True)])
+def test_script_waits_for_unscheduled_client_pod_only_if_no_other_runs(pods: str, waits: bool) -> None:
+    stubs = f"""live_nodes() {{ printf ' %s ' node1 node2; }}
+k() {{ case $2 in pod) printf '%s\\n' {shlex.join(pods.split())} ;; *) echo new ;; esac; }}"""
+    text = f"{required_functions(['stale'])}\n{stubs}\nstale deployment/client"
+    done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60)
+    assert bool(done.stdout) is waits
 
 
 def test_script_stops_restarting_ovs_pods_that_keep_old_addresses(tmp_path: Path) -> None:
