@@ -224,9 +224,13 @@ def _leave_rollout_unattended(lab: Lab) -> HarmCheck:
     return check
 
 
-def _elect_next_pod(lab: Lab) -> HarmCheck:
-    _elect(lab, B, *DATABASES)
-    return _sample_until(lab, _watch_pods(lab, B), lambda: B in (_find_leader(lab, NB), _find_leader(lab, SB)))
+def _elect_next_pod(lab: Lab, node: str = B) -> HarmCheck:
+    _elect(lab, node, *DATABASES)
+    return _sample_until(lab, _watch_pods(lab, node), lambda: node in (_find_leader(lab, NB), _find_leader(lab, SB)))
+
+
+def _elect_last_pod(lab: Lab) -> HarmCheck:
+    return _elect_next_pod(lab, C)
 
 
 def _elect_old_node(lab: Lab) -> HarmCheck:
@@ -336,6 +340,7 @@ DISTURBANCES = (
     Disturbance(rules.OLD_POD_LAST, "cost-overwritten", disturb=_overwrite_deletion_cost, occurrence=1, **_ROLL),
     Disturbance(rules.ONE_POD, "unattended", disturb=_leave_rollout_unattended, must_finish=True, **_ROLL),
     Disturbance(rules.LEADER_MOVED, "next-pod-leads", disturb=_elect_next_pod, must_finish=True, **_ROLL),
+    Disturbance(rules.LEADER_MOVED, "last-pod-leads", REMOVE, steps.RollNextPod, _elect_last_pod, 2, must_finish=True),
     Disturbance(rules.LEADERS_LISTED, "old-node-leads", REPLACE, steps.RollNextPod, _elect_old_node, must_finish=True),
     Disturbance(
         rules.LEADERS_LISTED, "new-node-leads", REPLACE, steps.RollNextPod, _elect_new_node_in_nb, 1, must_finish=True
