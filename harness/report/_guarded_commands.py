@@ -88,9 +88,13 @@ def _find_listed_nodes(view: ClusterView, ignored: Iterable[str] = ()) -> list[s
 
 
 def _find_serving_pods(view: ClusterView) -> list[Pod]:
-    """Return the Ready pods, except those of members that are down. A dead node's pod can still appear to be Ready."""
+    """Return the Ready pods, except those of members that are down. A dead node's pod can still appear to be Ready.
+
+    A predicted view has the original statuses, which do not apply to a pod that an earlier step starts.
+    """
     down = {host for host in health.all_member_hosts(view) if health.is_down(view, host)}
-    return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node and pod.address not in down]
+    ready = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node]
+    return [pod for pod in ready if pod.address not in down or (pod.ready_since or 0.0) > view.at]
 
 
 def _find_unlisted_nodes(view: ClusterView, database: Database, stopping: Sequence[Pod]) -> list[str]:
@@ -205,7 +209,9 @@ def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterat
         voters = health.live_hosts(view, Database.NB) - {step.newcomer, step.leaver}
         nodes += [pod.node for pod in serving if pod.node is not None and pod.address in voters]
     nodes = [*dict.fromkeys(filter(None, [*nodes, step.last]))]
-    has_others = any(pod.node not in nodes for pod in serving) or bool(step.leaver and not step.last)
+    # The step's own node may be a member that is down.
+    has_others = step.newcomer in health.all_member_hosts(view) or bool(step.leaver and not step.last)
+    has_others = has_others or any(pod.node not in nodes for pod in serving)
     return _wait_for_members(view, nodes, are_all_members=not has_others)
 
 
