@@ -89,7 +89,7 @@ FILES_INTACT = SafetyRule(
     _RESTARTS,
     apply="Runs ovsdb-tool check-cluster at the start and before each restart.",
     guide="Checks the files at the start, and shows the check before each restart.",
-    script="Runs ovsdb-tool check-cluster before each restart.",
+    script="Runs ovsdb-tool check-cluster at the start and before each restart.",
     commands="Run ovsdb-tool check-cluster before each restart.",
 )
 ADDRESS_LISTED = SafetyRule(
@@ -116,7 +116,7 @@ NEW_NODE_FIRST = SafetyRule(
     (steps.RollNextPod,),
     apply="Waits while a member's pod would be deleted first.",
     guide=_NOT_YET,
-    script="Stops if a member's pod would be deleted first.",
+    script="Waits while a member's pod would be deleted first.",
     commands="Wait until every member's pod is Ready.",
 )
 OLD_POD_LAST = SafetyRule(
@@ -125,7 +125,7 @@ OLD_POD_LAST = SafetyRule(
     (steps.RollNextPod,),
     apply="Sets a deletion cost, and stops if that pod would still be deleted next.",
     guide=_NOT_YET,
-    script="Sets deletion costs, so that another pod is deleted next.",
+    script="Sets deletion costs, and waits while that pod could still be deleted next.",
     commands="Set deletion costs, so that another pod is deleted next.",
 )
 ONE_POD = SafetyRule(
@@ -153,7 +153,7 @@ LEADERS_LISTED = SafetyRule(
     (steps.RollNextPod, steps.Remove, steps.KeepTogether),
     apply="Transfers leadership before each step and at each poll.",
     guide=_SAME_TRANSFERS,
-    script="Transfers leadership at each health check.",
+    script="Transfers leadership before and after each restart and kick.",
     commands="Transfer leadership before the kicks, and before and after each restart.",
 )
 KICK_QUORUM = SafetyRule(
