@@ -13,6 +13,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate.cluster_matrix import (
     DEFAULT_SPEC,
     FIRST,
@@ -117,6 +118,8 @@ def generate_corpus_cases(
         )
         if sizes and spec.members not in sizes:
             continue
+        if spec.versions not in select_export_profiles(subject, (spec.versions, *profiles)):
+            spec = replace(spec, versions=replace(spec.versions, kubernetes=profiles[0].kubernetes))
         blank = replace(case, wanted=PlanRequest(ProcedureName.GUARDED, scenario.verb, ""), spec=spec, hits=())
         try:
             with closing(open_lab(blank)) as lab:

@@ -17,6 +17,7 @@ from harness.addons.gate._baseline import (
     merge_step_changes,
 )
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
+from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._first_round import split_first_round
 from harness.addons.gate._step_locations import add_step_locations
@@ -119,6 +120,7 @@ def _gate_plan(
     subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
 ) -> GateResult:
     started_at = settings.clock()
+    settings = replace(settings, profiles=select_export_profiles(subject, settings.profiles))
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
     changed_steps = {variant: change.changed_steps for variant, change in changes.items()}

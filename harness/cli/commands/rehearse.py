@@ -13,7 +13,7 @@ from click.core import ParameterSource
 
 from harness import executors, tape
 from harness.addons.runbooks.formats import source_file
-from harness.addons.runbooks.formats.exported_plans import is_export
+from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
 from harness.cli import rehearsal_output as rehearsing
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
@@ -371,6 +371,8 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
     if plan is not None and plan.lab is not None:
         return replace(source, releases=plan.lab)
     if source.backend == "kind" and plan is None:  # No earlier ovnswap version could rehearse on kind.
+        return with_current_releases(source)
+    if relies_on_deletion_cost(text):  # These commands do not work on the original default release of Kubernetes.
         return with_current_releases(source)
     causes = {
         "a plan without recorded releases": plan is not None or is_export(text),

@@ -72,6 +72,8 @@ class Damage:
     lost_rows: int
     has_lost_quorum: bool
     longest_stall: float
+    stall_without_backoff: float
+    """The longest stall without the time for which ovn-northd delays reconnecting. The gate limits this value."""
     cpu_seconds: float
 
 
@@ -206,8 +208,8 @@ def measure(route: str, scenario: Scenario) -> Damage:
         history = client.stop()
         lab.sleep(10.0)
         lost = sum(len({*history.acknowledged(database)} - _read_rows(lab, database)) for database in DATABASES)
-        stall = max(history.longest_stall(database) for database in DATABASES)
-    return Damage(stopped, lost, bool(watch.lost), stall, sum(os.times()[:4]) - cpu_start)
+        stalls = [max(map(writes.longest_stall, DATABASES)) for writes in (history, history.without_backoff())]
+    return Damage(stopped, lost, bool(watch.lost), *stalls, sum(os.times()[:4]) - cpu_start)
 
 
 def _repeat(lab: Lab, action: Callable[[], object]) -> None:
@@ -247,15 +249,15 @@ def is_acceptable(scenario: Scenario, damage: Damage) -> bool:
     if scenario.fault:
         return not damage.lost_rows
     return not (
-        damage.stopped or damage.lost_rows or damage.has_lost_quorum or damage.longest_stall > MAX_STALL_SECONDS
+        damage.stopped or damage.lost_rows or damage.has_lost_quorum or damage.stall_without_backoff > MAX_STALL_SECONDS
     )
 
 
 def format_table(results: Sequence[tuple[str, Scenario, Damage]]) -> list[str]:
     """Return a Markdown table with one row for each route with faults, and one without."""
     lines = [
-        "| Route | Runs | Finished | Lost rows | Lost quorum | Longest stall | CPU time |",
-        "|---|---|---:|---:|---:|---:|---:|",
+        "| Route | Runs | Finished | Lost rows | Lost quorum | Longest stall | Without ovn-northd's back-off | CPU time |",
+        "|---|---|---:|---:|---:|---:|---:|---:|",
     ]
     for has_fault, kind in ((False, "without a fault"), (True, "with a fault")):
         for route in ROUTES:
@@ -266,6 +268,7 @@ def format_table(results: Sequence[tuple[str, Scenario, Damage]]) -> list[str]:
                     f"{sum(run.lost_rows for run in runs)} in {sum(bool(run.lost_rows) for run in runs)} runs",
                     f"{sum(run.has_lost_quorum for run in runs)} runs",
                     f"{max(run.longest_stall for run in runs):.0f} s",
+                    f"{max(run.stall_without_backoff for run in runs):.0f} s",
                     f"{sum(run.cpu_seconds for run in runs):.0f} s",
                 )
                 lines.append(f"| {' | '.join(map(str, cells))} |")

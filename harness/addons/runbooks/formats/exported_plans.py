@@ -23,6 +23,7 @@ from harness.addons.runbooks.formats.edited_commands import (
     translate_script_step,
 )
 from harness.cluster import ClusterView
+from harness.cluster.rollout_order import DELETION_COST
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Step, from_dict
 from harness.report._cluster_identity import remove_cluster_check
@@ -73,6 +74,17 @@ def is_export(data: bytes) -> bool:
     """Return whether ``data`` is a runbook or script that ``ovnswap plan`` exported."""
     text = data.decode(errors="replace")
     return any(mark.search(text) for mark in (PLAN_MARKER_PATTERN, _SCRIPT_DIGEST_PATTERN, _PLAN_DATA_LINE_PATTERN))
+
+
+def relies_on_deletion_cost(data: bytes) -> bool | None:
+    """Return whether an exported runbook has the commands for Kubernetes 1.22 and later, or for an earlier release.
+
+    Return None for any other file, including a script or runbook that queries the release when it runs.
+    """
+    text = data.decode(errors="replace")
+    if PLAN_MARKER_PATTERN.search(text) is None or "kubectl version" in text:
+        return None
+    return DELETION_COST in text
 
 
 ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]

@@ -11,12 +11,17 @@ from pathlib import Path
 
 import pytest
 
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
+from harness.addons.gate.engine import gate_plan
+from harness.addons.gate.subject import subjects_from_file
+from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors import create
 from harness.procedures import guarded
 from harness.report import plan_markdown, plan_script
 from tests.support.cli import OLD_NODE, SIM, error_message, ovnswap
+from tests.support.gate import SINGLE_RUN
 from tests.support.paths import RELEASED_DIR
 
 pytestmark = pytest.mark.slow
@@ -130,3 +135,19 @@ def test_no_stall_is_promised_if_commands_do_not_finish(monkeypatch) -> None:
     rewrite_commands(monkeypatch, lambda command: "false" if "kubectl label" in command else command)
     assert promised_stalls()
     assert not promised_stalls("-o", "md")
+
+
+@pytest.mark.parametrize(("minor", "is_tested_on_1_20"), [(20, True), (30, False)])
+def test_runbook_is_gated_on_releases_with_its_deletion_order(minor: int, is_tested_on_1_20: bool) -> None:
+    with closing(create("sim", ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")))) as lab:
+        view = lab.view()
+        plan = guarded.remove(view, OLD_NODE)
+    (subject,) = subjects_from_file(plan_markdown.render_runbook(plan, plan.forecast(view), view).encode(), "plan.md")
+    variants = gate_plan(subject, replace(SINGLE_RUN, profiles=VERSION_PROFILES)).variants
+    assert {variant.versions.kubernetes == (1, 20) for variant in variants} == {is_tested_on_1_20}
+
+
+def test_runbook_for_current_kubernetes_is_rehearsed_on_current_releases(tmp_path: Path) -> None:
+    path = str(tmp_path / "plan.md")
+    assert ovnswap("plan", "remove", OLD_NODE, *SIM, "--kubernetes", "1.30", "-f", path).exit_code == ExitCode.OK
+    assert rehearse_once(path, "--no-faults")["ends"] == "done"
