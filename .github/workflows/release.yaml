@@ -58,6 +58,8 @@ jobs:
           python3-venv
       # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # The checkout belongs to the runner's user, but this job runs as root. A clone of it checks the .git directory.
+      - run: for path in "$GITHUB_WORKSPACE" "$GITHUB_WORKSPACE/.git"; do git config --system --add safe.directory "$path"; done
       - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - uses: mamba-org/setup-micromamba@v3

@@ -166,6 +166,21 @@ def test_nightly_workflow_runs_each_part_once() -> None:
     assert sorted(part for job in jobs for part in job["strategy"]["matrix"]["part"]) == sorted(parts.split())
 
 
+@pytest.mark.parametrize("name", ["nightly", "pull-request", "release"])
+def test_container_jobs_trust_checkout_of_runner_user(name: str, tmp_path: Path) -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / f"{name}.yaml").read_text(encoding="utf-8"))
+    jobs = [job for job in workflow["jobs"].values() if "container" in job]
+    assert jobs
+    git = tmp_path / "git"
+    git.write_text('#!/bin/sh\necho "$@"\n', encoding="utf-8")
+    git.chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "GITHUB_WORKSPACE": "/checkout"}
+    for job in jobs:
+        (command,) = [step["run"] for step in job["steps"] if "safe.directory" in step.get("run", "")]
+        calls = subprocess.check_output(["sh", "-ec", command], env=environment, text=True).splitlines()
+        assert calls == [f"config --system --add safe.directory {path}" for path in ("/checkout", "/checkout/.git")]
+
+
 def test_single_nightly_job_can_be_rerun_with_printed_seed(checkout: Path) -> None:
     _, output = run(checkout, "ci/check.sh nightly libraries")
     (seed,) = re.findall(r"SEED=(\d+)", output)
