@@ -76,8 +76,8 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     both = first.nb & first.sb
     first_nodes = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
     earlier = frozenset(env for env, node in first_nodes if both >> node & 1 and not env >> len(hosts) + 1)
-    # With a single member, do not require that NODE_IPS changes before the kick. That order would have to keep the
-    # member's pod for last in two rollouts, which is not possible.
+    # With a single member, do not require that NODE_IPS changes before the kick. That order would need two
+    # rollouts that both keep the member's pod for last.
     is_single_member = (first.nb | first.sb).bit_count() < 2
     for deletes_database in dict.fromkeys((deletes and not is_single_member, False)):
         change = OrderSearch(

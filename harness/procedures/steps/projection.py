@@ -34,7 +34,11 @@ def make_pod_placeholder(node: str) -> Expression:
 
 
 def projected_time(view: ClusterView) -> float:
-    """Return the time of a predicted view, which is when its last ovn-central pod became Ready or later."""
+    """Return the current time in a predicted view.
+
+    Predicting a step does not advance ``view.at``, but can create pods that become Ready later. The result is the
+    latest of these times.
+    """
     return max([view.at, *(pod.ready_since for pod in view.pods_of(CENTRAL) if pod.ready_since is not None)])
 
 
