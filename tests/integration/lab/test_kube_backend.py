@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -133,6 +134,7 @@ def test_apply_replace_swaps_member(lab: Lab, monkeypatch: pytest.MonkeyPatch) -
     options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", lab.server.cluster_uid())
     result = ovnswap("apply", "replace", old, "--with", new, "--backend", "kube", *options, "-y")
     assert result.exit_code == 0, result.output
+    assert re.search(r"(?m)^client: +[1-9]\d* writes .* nb, [1-9]\d* ", result.stdout), "the probe must reach sb"
     view = lab.server.call_between_requests(lab.cluster.view)
     assert health.all_problems(view) == []
     for database in DATABASES:
