@@ -39,6 +39,7 @@ def hang(operators: Operators, change: tuple[str, ...], seconds: float = 60.0) -
     """Run ``change`` without moving the leader of nb until it times out on a crash-looping pod. Return its output."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(nb_leader, "is_required_at_start", lambda _view: False)
+        patch.setattr(nb_leader, "_leader_that_causes_backoff", lambda _view, _database: None)
         patch.setattr(RollNextPod, "deadline", seconds)
         result = operators.type("apply", *change, "--yes")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
