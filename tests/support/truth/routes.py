@@ -256,7 +256,7 @@ def is_acceptable(scenario: Scenario, damage: Damage) -> bool:
 def format_table(results: Sequence[tuple[str, Scenario, Damage]]) -> list[str]:
     """Return a Markdown table with one row for each route with faults, and one without."""
     lines = [
-        "| Route | Runs | Finished | Lost rows | Lost quorum | Longest stall | Without ovn-northd's back-off | CPU time |",
+        "| Route | Runs | Finished | Lost rows | Lost quorum | Longest stall | Without back-off | CPU time |",
         "|---|---|---:|---:|---:|---:|---:|---:|",
     ]
     for has_fault, kind in ((False, "without a fault"), (True, "with a fault")):
