@@ -87,6 +87,8 @@ def pod_rows(section: CommandSection) -> Iterator[PodRow]:
         source = section.source(section.line + position)
         text = line[mention.start() :].rstrip(" `")
         listed = _READY.match(line, mention.end()) is not None
+        if " nodes are available" in text:
+            continue  # The message of a FailedScheduling event starts like the READY column.
         if not listed and _TRUNCATED_READY.fullmatch(line, mention.end()) is None:
             continue  # The line only mentions the pod.
         match = _match_pod_row(text, lines[position + 1 : position + 1 + MAX_WRAPPED_ROWS], source)

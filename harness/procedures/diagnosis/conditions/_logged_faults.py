@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster._evidence import CERTIFICATE_FILES, RECENT_SECONDS, Evidence
-from harness.cluster._log_lines import CERTIFICATE_EXPIRED, Severity
+from harness.cluster._log_lines import CERTIFICATE_EXPIRED, Severity, without_header
 from harness.cluster.preflight import WARN, Check
 from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis._failing_pods import Quote, evidence_of, find_failing_pods, quote, with_cause
+from harness.procedures.diagnosis._failing_pods import Cause, Quote, evidence_of, find_failing_pods, quote, with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
 from harness.procedures.diagnosis.servers import format_duration
@@ -57,7 +57,10 @@ def _describe(view: ClusterView, items: Sequence[Evidence]) -> str:
     more = f" (and {count_noun(len(items) - 1, 'other message')})" if len(items) > 1 else ""
     origin = f"{CENTRAL} on {node}" if node else item.place
     problem = f"{origin} reported {kind} {when}{more}"
-    return with_cause(problem, item.message.meaning)
+    # An error of apply consists of this sentence alone, so it must include the message.
+    meaning = f"; {item.message.meaning}" if item.message.meaning else ""
+    sentence = f"{problem}: {without_header(item.message.text).strip()}{meaning}"
+    return tag(sentence, Cause(problem, item.message.meaning))
 
 
 def _advise(items: Sequence[Evidence], then: str) -> str:

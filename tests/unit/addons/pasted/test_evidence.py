@@ -260,10 +260,17 @@ Containers:
     assert_cause_is_unknown(status(pod_table("ctl-c"), NODES, WITHOUT_C, description), "OOMKilled, exit code 137")
 
 
-def test_scheduling_message_of_pending_pods_is_quoted() -> None:
+@pytest.mark.parametrize(
+    "start",
+    [
+        f"$ kubectl describe pod {PODS['ctl-a']}\nEvents:\n  Warning  FailedScheduling  4m  default-scheduler",
+        f"$ kubectl get events\n4m   Warning   FailedScheduling   pod/{PODS['ctl-a']}",
+    ],
+    ids=["describe", "events"],
+)
+def test_scheduling_message_of_pending_pods_is_quoted(start: str) -> None:
     rows = [(name, "0/1", "Pending", "0", "2h", *["<none>"] * 4) for name in PODS.values()]
-    event = "  Warning  FailedScheduling  4m  default-scheduler  0/4 nodes are available: 4 Insufficient memory.\n"
-    output = status(table(POD_HEAD, *rows), NODES, f"$ kubectl describe pod {PODS['ctl-a']}\nEvents:\n", event)
+    output = status(table(POD_HEAD, *rows), NODES, start, "   0/4 nodes are available: 4 Insufficient memory.\n")
     assert re.search(r"\nevidence: .*4 Insufficient memory", output), output
 
 
