@@ -127,7 +127,7 @@ def test_cluster_recovers_with_all_nb_rows_if_every_sb_file_is_damaged(tmp_path:
         cluster.scale(CENTRAL, 3)
         cluster.wait(lambda: sum(pod.restarts > 0 for pod in cluster.view().pods) == 3 or None, TIMEOUT, "crashes")
         status = collect(lab, path)
-        assert "sb file is damaged" in status.splitlines()[0], status
+        assert "sb file is damaged" in status.splitlines()[1], status
         follow_plan(lab, status)
         assert_recovered(lab, path, {Database.NB: rows[Database.NB]})
         assert cluster.view().cluster_id(Database.NB) == nb_cluster, "nb must not be rebuilt"
