@@ -699,8 +699,10 @@ def _evaluate_test(call: ProgramCall, args: list[str]) -> bool:
     if len(args) < 2:
         return bool(args and args[0])
     if len(args) == 2:
+        if args[0] in ("-n", "-z"):  # The text may be too long for a file name.
+            return bool(args[1]) is (args[0] == "-n")
         exists = files.exists(args[1])
-        results = {"-n": bool(args[1]), "-z": not args[1], "-d": files.is_folder(args[1]), "-e": exists}
+        results = {"-d": files.is_folder(args[1]), "-e": exists}
         results |= dict.fromkeys(("-r", "-w", "-x"), exists) | dict.fromkeys(("-f", "-S"), files.is_file(args[1]))
         if args[0] == "-s":
             return results["-f"] and files.read(args[1]) != b""
