@@ -48,23 +48,40 @@ def discount_damaged_copies(view: ClusterView, files: Files, chosen: str) -> dic
     """
     result = dict(files)
     for database in (database for database in DATABASES if view.leader(database) is None):
-        copies = [copy for copy in all_copies(view, files) if copy.database is database and copy.members]
-        damaged = [copy for copy in copies if _is_damaged(view, files, copy)]
-        intact = [copy for copy in copies if copy not in damaged]
-        in_use = [copy for copy in damaged if not copy.is_kept]
-        if not damaged or any(_has_quorum(copy, intact) for copy in in_use):
-            continue
-        ahead = [
-            copy
-            for copy in in_use or (() if intact else damaged)
-            if not any(other.cluster_id == copy.cluster_id and other.covers(copy) for other in intact)
-        ]
-        if ahead and (intact or database is not SB) and all(copy.node != chosen for copy in intact):
-            raise _explain_salvage(view, rank_copies(ahead)[0], intact)
-        for copy in damaged:
+        for copy in _find_copies_to_discount(view, files, database, chosen):
             node_files = result[copy.node]
             result[copy.node] = replace(node_files, copies=tuple(c for c in node_files.copies if c.name != copy.name))
     return result
+
+
+def _find_copies_to_discount(view: ClusterView, files: Files, database: Database, chosen: str) -> list[DatabaseCopy]:
+    """Return the damaged copies of ``database``, unless its intact copies are enough for quorum."""
+    copies = [copy for copy in all_copies(view, files) if copy.database is database and copy.members]
+    damaged = [copy for copy in copies if _is_damaged(view, files, copy)]
+    intact = [copy for copy in copies if copy not in damaged]
+    if any(_has_quorum(copy, intact) for copy in damaged if not copy.is_kept):
+        return []
+    if all(copy.node != chosen for copy in intact):
+        _require_salvage(view, database, damaged, intact)
+    return damaged
+
+
+def _require_salvage(
+    view: ClusterView, database: Database, damaged: list[DatabaseCopy], intact: list[DatabaseCopy]
+) -> None:
+    """Raise :class:`BadInput` if a damaged copy has readable records that no intact copy has."""
+    if database is SB and not intact:
+        return  # The recovery creates an empty sb instead.
+    candidates = [copy for copy in damaged if not copy.is_kept]
+    if not candidates and not intact:
+        candidates = damaged
+    ahead = [
+        copy
+        for copy in candidates
+        if not any(other.cluster_id == copy.cluster_id and other.covers(copy) for other in intact)
+    ]
+    if ahead:
+        raise _explain_salvage(view, rank_copies(ahead)[0], intact)
 
 
 def _is_damaged(view: ClusterView, files: Files, copy: DatabaseCopy) -> bool:

@@ -70,7 +70,6 @@ def explain_missing_copy(
         command_line: The subcommand and its options, for use in advice.
     """
     names = _join_with_and(missing)
-    problem = f"no copy of {names} found on any reachable node"
     if restore_advice := _advise_restoring_copies(view, inspect_files):
         return BadInput(f"only a saved copy of {names} is known", todo=tag(restore_advice, Advice.NO_COPY))
     if not (candidate_nodes(view) or lookup.read_node_ips(view)):
@@ -80,62 +79,82 @@ def explain_missing_copy(
     if waiting := [node.name for node in uninspected if not {node.name, node.address}.intersection(lost_nodes)]:
         return explain_uninspected_files(view, missing, waiting, command_line)
     if uninspected:
-        named = " ".join(
-            f"--gone {name}"
-            for name in lost_nodes
-            if name in {identifier for other in uninspected for identifier in (other.name, other.address)}
-        )
-        seen = (
-            f"{named}: {_join_with_and(node.name for node in uninspected)} can "
-            "still be reached, and no other node has a copy of "
-            f"{names}"
-        )
-        return BadInput(
-            seen,
-            why="--gone is only for nodes whose disks are permanently lost",
-            todo=f"rerun this command without {named}",
-        )
-    # Find the unreachable members that are not declared lost. Use the address if no node has it.
-    nodes_by_host = {
-        host: view.node_at(host)
-        for host in (*lookup.read_node_ips(view), *(one.address for one in candidate_nodes(view)))
-    }
-    down = {
-        host: node.name if node is not None else host
-        for host, node in nodes_by_host.items()
-        if not (node and node.ready)
-    }
-    if unreachable := [name for host, name in down.items() if not {host, name}.intersection(lost_nodes)]:
+        return _explain_reachable_lost_nodes(names, uninspected, lost_nodes)
+    if unreachable := _find_unreachable_members(view, lost_nodes):
         lost = " ".join(f"--gone {name}" for name in unreachable)
         todo = (
             f"start {_join_with_and(unreachable)}, then rerun this command; "
-            "if the data there is permanently lost: ovnswap apply "
-            f"{command_line} {lost}"
+            f"if the data there is permanently lost: ovnswap apply {command_line} {lost}"
         )
-        return BadInput(problem, why=f"{_join_with_and(unreachable)} may have a copy", todo=todo)
-    labelled = [node for node in ready if node in view.labelled()]
-    backup = f"{_advise_empty_bootstrap(view, missing, labelled)}; then restore a backup: ovnswap plan restore FILE"
-    for database in missing:
-        if newest := next((copy for copy in view.backups if copy.database is database), None):
-            backup += f"; the latest backup of {database} is {clean(newest.name)}, written {newest.written}"
-    empty = "bootstrap empty databases" if len(missing) > 1 else f"bootstrap an empty {names}"
+        return BadInput(
+            _describe_missing_copy(missing), why=f"{_join_with_and(unreachable)} may have a copy", todo=todo
+        )
+    return _explain_lost_data(view, missing, ready, inspect_files)
+
+
+def _describe_missing_copy(missing: Sequence[Database]) -> str:
+    return f"no copy of {_join_with_and(missing)} found on any reachable node"
+
+
+def _explain_reachable_lost_nodes(databases: str, nodes: Sequence[Node], lost_nodes: tuple[str, ...]) -> BadInput:
+    """Return the error for Ready ``nodes`` that the operator declares lost, although they may have the last copy."""
+    identifiers = {identifier for node in nodes for identifier in (node.name, node.address)}
+    options = " ".join(f"--gone {name}" for name in lost_nodes if name in identifiers)
+    return BadInput(
+        f"{options}: {_join_with_and(node.name for node in nodes)} can still be reached, "
+        f"and no other node has a copy of {databases}",
+        why="--gone is only for nodes whose disks are permanently lost",
+        todo=f"rerun this command without {options}",
+    )
+
+
+def _find_unreachable_members(view: ClusterView, lost_nodes: tuple[str, ...]) -> list[str]:
+    """Return the names of the unreachable members that are not declared lost. Use the address if no node has it."""
+    names = []
+    for host in dict.fromkeys([*lookup.read_node_ips(view), *(node.address for node in candidate_nodes(view))]):
+        node = view.node_at(host)
+        name = node.name if node is not None else host
+        if not (node and node.ready) and {host, name}.isdisjoint(lost_nodes):
+            names.append(name)
+    return names
+
+
+def _explain_lost_data(
+    view: ClusterView, missing: Sequence[Database], ready: Sequence[Node], inspect_files: FileInspector
+) -> BadInput:
+    """Return the error for databases of which no ``ready`` node has a readable copy, so that a backup is needed."""
+    todo = _advise_restoring_backup(view, missing, [node for node in ready if node in view.labelled()])
     unread = [
         (node, database) for node in ready for database in missing if _is_unread(view, node, database, inspect_files)
     ]
     if not unread:
         former = "a former member may still have files; use --copy NODE to check it"
-        return BadInput(problem, why=former, todo=tag(f"{empty}: {backup}", Advice.NO_COPY))
+        return BadInput(_describe_missing_copy(missing), why=former, todo=tag(todo, Advice.NO_COPY))
     commands = "; ".join(
         format_container_command(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}")
         for node, db in unread
         if not view.from_input and db.file not in _list_damaged_files(inspect_files, node)
     )
-    todo = f"check the files: {commands}; if they cannot be repaired, " * bool(commands) + f"{empty}: {backup}"
+    if commands:
+        todo = f"check the files: {commands}; if they cannot be repaired, {todo}"
+    files = _join_with_and(f"{db.file} on {node.name}" for node, db in unread)
     return BadInput(
-        f"no copy of {names} could be read from {_join_with_and(f'{db.file} on {node.name}' for node, db in unread)}",
+        f"no copy of {_join_with_and(missing)} could be read from {files}",
         why="the files exist, but they are damaged or their servers never joined the cluster",
         todo=tag(todo, Advice.NO_COPY),
     )
+
+
+def _advise_restoring_backup(view: ClusterView, missing: Sequence[Database], nodes: Sequence[Node]) -> str:
+    """Return the advice to bootstrap the ``missing`` databases empty on ``nodes``, and then restore a backup."""
+    empty = "bootstrap empty databases" if len(missing) > 1 else f"bootstrap an empty {_join_with_and(missing)}"
+    advice = (
+        f"{empty}: {_advise_empty_bootstrap(view, missing, nodes)}; then restore a backup: ovnswap plan restore FILE"
+    )
+    for database in missing:
+        if newest := next((copy for copy in view.backups if copy.database is database), None):
+            advice += f"; the latest backup of {database} is {clean(newest.name)}, written {newest.written}"
+    return advice
 
 
 def _explain_unknown_members(view: ClusterView, databases: str) -> BadInput:

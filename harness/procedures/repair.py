@@ -109,45 +109,16 @@ def repair(
     """
     node = lookup.find_node(view, name)
     damage = assess_damage(view, node)
-    has_leaders = all(view.leader(database) is not None for database in DATABASES)
-    monitor = view.workload(MONITOR)
-    # An interrupted repair left the monitor scaled to 0.
-    if has_leaders and not damage.databases and monitor is not None and not monitor.replicas:
-        remaining_steps = (AwaitVoter(node.name, node.address), ScaleMonitor(monitor.saved.get(REPLICAS, 1)))
-        order = f"both servers on {name} are healthy, so only start {MONITOR} again"
-        return Plan(ProcedureName.GUARDED, PlanVerb.REPAIR, None, lookup.to_target(node), remaining_steps, order)
-    if has_leaders and not damage.databases:
-        todo = "run ovnswap status to check the other members"
-        raise NothingToDo(f"both servers on {name} are healthy members and need no repair", todo=todo)
+    if not damage.databases and all(view.leader(database) is not None for database in DATABASES):
+        return _plan_monitor_start(view, node, name)
     is_outside = node.address not in view.node_ips if view.knows(Fact.NODE_IPS) else node not in view.labelled()
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is not an ovn-central member", todo=f"ovnswap plan add {name}")
     files = inspect_nodes(view, inspect_files, node.name)
-    # If the repair only kicks stale server IDs, stale IDs on other hosts must not block it.
-    others = (
-        {host for db in DATABASES for host in health.duplicate_hosts(view, db)} if not damage.needs_rejoin else set()
-    )
-    down = tuple(sorted((_find_unhealthy_hosts(view, files) if reconcile else others) - {node.address}))
-    stalled = tuple(
-        db
-        for db in DATABASES
-        if accept_stall and damage.needs_rejoin and not down and _would_stall(view, db, node, damage)
-    )
-    checks = [
-        Check("Q-ROLL", WARN, f"{database} has no quorum without {name}", "writes stall while ovn-central restarts")
-        for database in stalled
-    ]
-    if reconcile and down:
-        unrepaired = f"this plan does not repair {', '.join(map(view.name_at, down))}"
-        checks.append(
-            Check(
-                MENDED,
-                WARN,
-                unrepaired,
-                "the cluster tolerates fewer failures until then",
-                "run ovnswap status afterwards",
-            )
-        )
+    down = _find_ignored_hosts(view, node, damage, files, reconcile=reconcile)
+    stalled: tuple[Database, ...] = ()
+    if accept_stall and damage.needs_rejoin and not down:
+        stalled = tuple(database for database in DATABASES if _would_stall(view, database, node, damage))
     steps, notes = (
         tuple(_build_steps(view, node, damage, down, stalled, files)),
         _build_notes(view, node, damage, files),
@@ -156,14 +127,72 @@ def repair(
         ProcedureName.GUARDED, PlanVerb.REPAIR, None, lookup.to_target(node), steps, _explain_order(node, damage), notes
     )
     plan = add_controller_restart(view, plan)
-    checks += [check for check in _run_checks(view, node, damage, files, down) if not _is_stall(check, stalled)]
+    warnings = _warn_about_accepted_risks(view, name, stalled, unrepaired=down if reconcile else ())
+    return replace(plan, checks=(*warnings, *_check_plan(view, node, damage, files, plan, down=down, stalled=stalled)))
+
+
+def _plan_monitor_start(view: ClusterView, node: Node, name: str) -> Plan:
+    """Return the remaining steps for a healthy node, if an interrupted repair left kube-ovn-monitor scaled to 0.
+
+    Otherwise, raise :class:`NothingToDo`. ``name`` is the node's name or address, as the operator gave it.
+    """
+    monitor = view.workload(MONITOR)
+    if monitor is None or monitor.replicas:
+        todo = "run ovnswap status to check the other members"
+        raise NothingToDo(f"both servers on {name} are healthy members and need no repair", todo=todo)
+    steps = (AwaitVoter(node.name, node.address), ScaleMonitor(monitor.saved.get(REPLICAS, 1)))
+    order = f"both servers on {name} are healthy, so only start {MONITOR} again"
+    return Plan(ProcedureName.GUARDED, PlanVerb.REPAIR, None, lookup.to_target(node), steps, order)
+
+
+def _find_ignored_hosts(
+    view: ClusterView, node: Node, damage: MemberDamage, files: Files, *, reconcile: bool
+) -> tuple[str, ...]:
+    """Return the other hosts whose problems do not block the repair of ``node``."""
+    if reconcile:
+        hosts = _find_unhealthy_hosts(view, files)
+    elif damage.needs_rejoin:
+        hosts = set()
+    else:
+        # If the repair only kicks stale server IDs, stale IDs on other hosts must not block it.
+        hosts = {host for database in DATABASES for host in health.duplicate_hosts(view, database)}
+    return tuple(sorted(hosts - {node.address}))
+
+
+def _warn_about_accepted_risks(
+    view: ClusterView, name: str, stalled: tuple[Database, ...], unrepaired: tuple[str, ...]
+) -> Iterator[Check]:
+    """Yield warnings about the ``stalled`` databases, and about the unhealthy hosts that stay ``unrepaired``."""
+    for database in stalled:
+        yield Check(
+            "Q-ROLL", WARN, f"{database} has no quorum without {name}", "writes stall while ovn-central restarts"
+        )
+    if unrepaired:
+        seen = f"this plan does not repair {', '.join(map(view.name_at, unrepaired))}"
+        yield Check(
+            MENDED, WARN, seen, "the cluster tolerates fewer failures until then", "run ovnswap status afterwards"
+        )
+
+
+def _check_plan(
+    view: ClusterView,
+    node: Node,
+    damage: MemberDamage,
+    files: Files,
+    plan: Plan,
+    *,
+    down: tuple[str, ...],
+    stalled: tuple[Database, ...],
+) -> list[Check]:
+    """Return the preflight checks of the repair ``plan``."""
+    checks = [check for check in _run_checks(view, node, damage, files, down) if not _is_stall(check, stalled)]
     checks += _check_node(view, node, plan)
     checks += check_readable(view, files, node, damage.needs_rejoin)
     if damage.needs_rejoin and not stalled:  # A repair that stops ovn-central moves this node to the end of NODE_IPS.
         checks += check_leader_lookup(view, (node.address,))
     if not stalled and all(check.verdict != REFUSED for check in checks):
         checks += check_quorum_forecast(plan.forecast(view))
-    return replace(plan, checks=tuple(checks))
+    return checks
 
 
 def plan_kick_only(view: ClusterView, name: str, inspect_files: FileInspector) -> Plan | None:
@@ -244,45 +273,86 @@ def _build_steps(
     stalled: tuple[Database, ...],
     files: Files,
 ) -> Iterator[Step]:
-    name, host, (key, value) = node.name, node.address, view.label
+    name, host = node.name, node.address
     members = [database for database in damage.databases if find_stale_entries(view, database, host)]
     foreign = [database for database in damage.needs_rejoin if _is_in_other_cluster(view, database, node)]
-    statuses = {database: dict(view.statuses(database)).get(name) for database in DATABASES}
-    damaged = [db for db, status in statuses.items() if status is not None and status.storage not in (None, "ok")]
+    damaged = _find_damaged_storage(view, node)
     monitor, replicas = view.workload(MONITOR), _original_monitor_replicas(view)
     if stops_monitor := bool(damaged) and may_have_monitor(view) and replicas > 0:
         yield ScaleMonitor(0)
-    if unresponsive := tuple(db for db in damage.needs_rejoin if db in members and db not in (*foreign, *damaged)):
+    if unresponsive := _find_unresponsive_members(damage, members, responding=(*foreign, *damaged)):
         yield AwaitReturn(name, host, _to_names(unresponsive))
-    file_names = files[name].names if name in files else None
-    yield from (Backup(database, name) for database in foreign if file_names is None or database.file in file_names)
+    yield from _back_up_foreign_copies(node, foreign, files)
     # If the node runs a server of a second cluster, stop it first. Clients write to it, and from Kube-OVN v1.14.21,
     # two leaders that detect each other terminate their pods. Stopping it means removing the node's label, so the
     # label must be known and used only for ovn-central.
     if stops_server := bool(foreign) and _has_dedicated_label(view) and not stalled:
-        yield from (Unlabel(name, key), DeletePod(name, host), AwaitInOrder((host, *down)))
-    yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
-    yield from (RemoveStale(database, name, host, down) for database in members)
-    # Put this host last, because the first host in NODE_IPS bootstraps a cluster if it has no file and finds no leader.
+        yield from (Unlabel(name, view.label[0]), DeletePod(name, host), AwaitInOrder((host, *down)))
+    yield from _kick_servers(view, node, members, down, stalled)
+    needs_label = stops_server or (node not in view.labelled() and not {*damage.needs_rejoin} <= {*members})
     if stalled:
-        hosts = (*(address for address in view.node_ips if address != host), host)
-        yield from (StopCentral((), ()), *build_node_ips_steps(view, hosts))
-    yield from (
-        (SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in damage.needs_rejoin
-    )
-    is_labelled = node in view.labelled()
-    # Label the node only now that its files are set aside, so that its new pod starts without them.
-    if stops_server or (not is_labelled and {*damage.needs_rejoin} - {*members}):
-        yield Label(name, key, value)
-    if stalled:
-        yield Scale(CENTRAL, len(hosts))
-        yield from (RemoveStale(db, name, host) for db in stalled if host in health.duplicate_hosts(view, db))
-    elif damage.needs_rejoin and not stops_server and (is_labelled or view.central_pod(name) is not None):
-        yield RestartPod(name, host, _to_names(damage.needs_rejoin), down)
+        yield from _rejoin_with_central_stopped(view, node, damage, stalled, needs_label=needs_label)
+    else:
+        yield from _rejoin_with_new_pod(view, node, damage, down, needs_label=needs_label, is_stopped=stops_server)
     yield AwaitVoter(name, host, down)
     # Also restore the replica count of kube-ovn-monitor if an interrupted repair has stopped it.
     if stops_monitor or (monitor is not None and monitor.replicas != replicas):
         yield ScaleMonitor(replicas)
+
+
+def _find_damaged_storage(view: ClusterView, node: Node) -> list[Database]:
+    """Return the databases whose server on ``node`` reports a storage error."""
+    statuses = {database: dict(view.statuses(database)).get(node.name) for database in DATABASES}
+    return [db for db, status in statuses.items() if status is not None and status.storage not in (None, "ok")]
+
+
+def _find_unresponsive_members(
+    damage: MemberDamage, members: list[Database], responding: tuple[Database, ...]
+) -> tuple[Database, ...]:
+    """Return the databases whose server is still a member and may only be down temporarily."""
+    return tuple(database for database in damage.needs_rejoin if database in members and database not in responding)
+
+
+def _back_up_foreign_copies(node: Node, foreign: list[Database], files: Files) -> list[Step]:
+    """Return backups of the second clusters that ``node`` serves, unless their files were already renamed."""
+    names = files[node.name].names if node.name in files else None
+    return [Backup(database, node.name) for database in foreign if names is None or database.file in names]
+
+
+def _kick_servers(
+    view: ClusterView, node: Node, databases: list[Database], down: tuple[str, ...], stalled: tuple[Database, ...]
+) -> Iterator[Step]:
+    """Yield the steps that back up the running databases and kick the old servers of ``node`` from ``databases``."""
+    yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
+    yield from (RemoveStale(database, node.name, node.address, down) for database in databases)
+
+
+def _rejoin_with_central_stopped(
+    view: ClusterView, node: Node, damage: MemberDamage, stalled: tuple[Database, ...], *, needs_label: bool
+) -> Iterator[Step]:
+    """Yield the steps that set the files aside while ovn-central is stopped, and then start all members again."""
+    name, host = node.name, node.address
+    # Put this host last, because the first host in NODE_IPS bootstraps a cluster if it has no file and finds no leader.
+    hosts = (*(address for address in view.node_ips if address != host), host)
+    yield from (StopCentral((), ()), *build_node_ips_steps(view, hosts))
+    yield from (SetOldAside(database, name, host, view.directory) for database in damage.needs_rejoin)
+    if needs_label:
+        yield Label(name, *view.label)
+    yield Scale(CENTRAL, len(hosts))
+    yield from (RemoveStale(db, name, host) for db in stalled if host in health.duplicate_hosts(view, db))
+
+
+def _rejoin_with_new_pod(
+    view: ClusterView, node: Node, damage: MemberDamage, down: tuple[str, ...], *, needs_label: bool, is_stopped: bool
+) -> Iterator[Step]:
+    """Yield the steps that set the files aside and start a new pod. ``is_stopped`` means that the old pod is gone."""
+    name, host = node.name, node.address
+    yield from (SetAside(database, name, host, view.directory) for database in damage.needs_rejoin)
+    # Label the node only now that its files are set aside, so that its new pod starts without them.
+    if needs_label:
+        yield Label(name, *view.label)
+    if damage.needs_rejoin and not is_stopped and (node in view.labelled() or view.central_pod(name) is not None):
+        yield RestartPod(name, host, _to_names(damage.needs_rejoin), down)
 
 
 def _original_monitor_replicas(view: ClusterView) -> int:
@@ -376,6 +446,21 @@ def _run_checks(
     view: ClusterView, node: Node, damage: MemberDamage, files: Files, down: tuple[str, ...]
 ) -> list[Check]:
     """Check that the other members, except the hosts in ``down``, are healthy and keep quorum without ``node``."""
+    checks = _check_raft_health(view, node, damage, down)
+    checks += _check_last_copy(view, node, damage, files)
+    checks += _check_kicks_keep_quorum(view, node, damage)
+    checks += plan_checks.check_version(
+        view, kick_first=any(find_stale_entries(view, db, node.address) for db in damage.databases)
+    )
+    if damage.needs_rejoin:
+        checks += tls.tls_switched.detect(view)
+    known = {(check.id, check.seen) for check in checks}
+    findings = _find_blocking_findings(view, node, files, down)
+    return [*checks, *(check for check in findings if (check.id, check.seen) not in known)]
+
+
+def _check_raft_health(view: ClusterView, node: Node, damage: MemberDamage, down: tuple[str, ...]) -> list[Check]:
+    """Return the Raft health checks, except for those that only concern ``node`` and the hosts in ``down``."""
     ignored = {node.address, *down}
     checks = [
         check
@@ -390,40 +475,40 @@ def _run_checks(
                 for check in checks
                 if (check.id, check.verdict, check.databases) != ("LEADER", REFUSED, (database.value,))
             ]
-    if single_member := [
-        str(db) for db in _find_unread_databases(view, node, damage, files) if len(health.members(view, db)) == 1
-    ]:
-        seen = (
-            f"the copy of {' and '.join(single_member)} on {node.name} has "
-            "not been inspected, and the running cluster has "
-            "only one member"
-        )
-        why = "that cluster may have been bootstrapped from an empty disk, in which case this copy has the real data"
-        checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} {COMPARES_FILES}"))
-    # Evaluate Q-STRICT by server ID instead of by host, because a stale member shares its address with a live server.
-    strict = []
+    return checks
+
+
+def _check_last_copy(view: ClusterView, node: Node, damage: MemberDamage, files: Files) -> list[Check]:
+    """Refuse to set aside a file with unknown content while the running cluster has only one member."""
+    unread = _find_unread_databases(view, node, damage, files)
+    names = " and ".join(str(database) for database in unread if len(health.members(view, database)) == 1)
+    if not names:
+        return []
+    seen = f"the copy of {names} on {node.name} has not been inspected, and the running cluster has only one member"
+    why = "that cluster may have been bootstrapped from an empty disk, in which case this copy has the real data"
+    return [Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} {COMPARES_FILES}")]
+
+
+def _check_kicks_keep_quorum(view: ClusterView, node: Node, damage: MemberDamage) -> list[Check]:
+    """Evaluate Q-STRICT by server ID instead of by host, because a stale member has the address of a live server."""
+    refusals = []
     for database in damage.databases:
         stale = find_stale_entries(view, database, node.address)
         if stale and (problem := check_removal_keeps_quorum(view, database, stale)) is not None:
-            strict.append(Check("Q-STRICT", REFUSED, problem.seen, problem.why, databases=(database.value,)))
-    checks += strict or [Check("Q-STRICT", OK, "the other members have quorum without this node")]
-    checks += plan_checks.check_version(
-        view, kick_first=any(find_stale_entries(view, db, node.address) for db in damage.databases)
-    )
-    checks += tls.tls_switched.detect(view) if damage.needs_rejoin else []
-    known = {(check.id, check.seen) for check in checks}
-    others = diagnosis.blocking_findings(view, (node.address,), files)
-    checks += [
+            refusals.append(Check("Q-STRICT", REFUSED, problem.seen, problem.why, databases=(database.value,)))
+    return refusals or [Check("Q-STRICT", OK, "the other members have quorum without this node")]
+
+
+def _find_blocking_findings(view: ClusterView, node: Node, files: Files, down: tuple[str, ...]) -> list[Check]:
+    """Return the findings that block the repair. Most are ignored if they concern only ``node`` and ``down``."""
+    ignored = {node.address, *down}
+    return [
         finding.check
-        for finding in others
-        if (finding.check.id, finding.check.seen) not in known
-        and (
-            not ignored.issuperset(finding.check.hosts or ("",))
-            or finding.condition is non_members.detect_last_copy
-            or (finding.check.forbids_all and finding.check.hosts != (node.address,))
-        )
+        for finding in diagnosis.blocking_findings(view, (node.address,), files)
+        if not ignored.issuperset(finding.check.hosts or ("",))
+        or finding.condition is non_members.detect_last_copy
+        or (finding.check.forbids_all and finding.check.hosts != (node.address,))
     ]
-    return checks
 
 
 def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
@@ -433,29 +518,29 @@ def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
     if node not in view.labelled() and not any(isinstance(step, Label) for step in plan.steps):
         seen, why = f"{node.name} does not have the ovn-central label", "its pod could not be re-created"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
-    central, pod = lookup.require_central(view), view.central_pod(node.name)
-    pods = (
-        [pod]
-        if pod is not None
-        else [candidate for candidate in view.pods_of(CENTRAL) if candidate.active and not candidate.node]
-    )
-    # A deleted pod is re-created from its old template if the rollout cannot proceed. That is the case while it is
-    # paused, and while a member's node is down, because that member's pod uses up maxUnavailable.
-    is_stalled = central.paused or any(not member.ready for member in view.labelled())
-    address_lists = [
-        split_list(candidate.env.get("NODE_IPS", "")) if is_stalled else view.node_ips for candidate in pods
-    ]
-    needs_new_pod = (
-        view.knows(Fact.NODE_IPS) and pods_are_listed(view) and any(isinstance(step, SetAside) for step in plan.steps)
-    )
-    if (
-        needs_new_pod
-        and not any(isinstance(step, Scale) for step in plan.steps)
-        and not any(not hosts or node.address in hosts for hosts in address_lists)
-    ):
+    if not _is_listed_by_new_pod(view, node) and _needs_listed_pod(view, plan):
         seen = f"a new {CENTRAL} pod would not have {node.address} in its NODE_IPS"
         return [Check("NODE", REFUSED, seen, f"the servers on {node.name} would not start", hosts=(node.address,))]
     if (obstacle := placement.scheduling_obstacle(view, node)) is not None:
         seen = f"a new {CENTRAL} pod cannot be scheduled on {node.name}: {obstacle[0]}"
         return [Check("NODE", REFUSED, seen, "its pod could not be re-created", obstacle[1])]
     return [Check("NODE", OK, f"node {node.name} is Ready")]
+
+
+def _needs_listed_pod(view: ClusterView, plan: Plan) -> bool:
+    """Check whether ``plan`` needs a new pod without restarting ovn-central, and that pod's NODE_IPS is known."""
+    if not (view.knows(Fact.NODE_IPS) and pods_are_listed(view)):
+        return False
+    sets_files_aside = any(isinstance(step, SetAside) for step in plan.steps)
+    return sets_files_aside and not any(isinstance(step, Scale) for step in plan.steps)
+
+
+def _is_listed_by_new_pod(view: ClusterView, node: Node) -> bool:
+    """Check whether the next pod on ``node`` would have the node's address in NODE_IPS."""
+    central, own_pod = lookup.require_central(view), view.central_pod(node.name)
+    pods = [own_pod] if own_pod is not None else [pod for pod in view.pods_of(CENTRAL) if pod.active and not pod.node]
+    # A deleted pod is re-created from its old template if the rollout cannot proceed. That is the case while it is
+    # paused, and while a member's node is down, because that member's pod uses up maxUnavailable.
+    is_stalled = central.paused or any(not member.ready for member in view.labelled())
+    address_lists = [split_list(pod.env.get("NODE_IPS", "")) if is_stalled else view.node_ips for pod in pods]
+    return any(not hosts or node.address in hosts for hosts in address_lists)

@@ -13,6 +13,8 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
+from harness.procedures._recovery.questions import ask_for_authoritative_copy
+from harness.procedures._recovery.sources import report_unknown_terms
 from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
@@ -185,13 +187,11 @@ def test_recover_does_not_bootstrap_stopped_database_if_all_members_have_its_fil
 def test_error_about_ambiguous_copies_names_their_nodes():
     view = healthy(3).view()
     copies = copy_on(A, commit=5, read=False), copy_on(B, index=8, commit=5), copy_on(C, index=4, commit=4)
-    unknown = recover._report_unknown_terms(view, recover.DatabaseLoss(NB, copies, (), 1, 2, True), "recover")
+    unknown = report_unknown_terms(view, recover.DatabaseLoss(NB, copies, (), 1, 2, True), "recover")
     assert mentions(unknown.seen, A, B, C)
-    single_member_error = recover._ask_for_authoritative_copy(view, {NB: (copy_on(B, members=(B,)),)})
+    single_member_error = ask_for_authoritative_copy(view, {NB: (copy_on(B, members=(B,)),)})
     assert mentions(single_member_error.seen, B, A)
-    assert (
-        single_member_error.seen != recover._ask_for_authoritative_copy(view, {NB: (copy_on(B, members=(B, C)),)}).seen
-    )
+    assert single_member_error.seen != ask_for_authoritative_copy(view, {NB: (copy_on(B, members=(B, C)),)}).seen
 
 
 @pytest.mark.parametrize(("leaderless", "refused"), [(NB, True), (SB, False)])

@@ -1,0 +1,176 @@
+"""Decide what remains to be done when both databases have a leader that the operator keeps."""
+
+from __future__ import annotations
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
+from harness.cluster.addresses import split_list
+from harness.cluster.database_copy import candidate_nodes
+from harness.errors import NothingToDo
+from harness.procedures import recover_leftovers, steps
+from harness.procedures._recovery.decisions import (
+    CleanUp,
+    Joins,
+    Reconcile,
+    Refuse,
+    Rejoin,
+    RejoiningNode,
+    keep_clusters,
+)
+from harness.procedures._recovery.facts import CopiesAhead, RecoveryFacts, is_uninspected
+from harness.procedures._recovery.refusals import refuse_unread
+from harness.procedures.membership import find_restartable_pods
+from harness.procedures.planning import lookup
+from harness.procedures.recover_errors import explain_uninspected_files
+
+
+def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Reconcile | CleanUp | Refuse:
+    """Decide to discard the copies in ``ahead``, or to finish a recovery that was interrupted after its elections.
+
+    Raise :class:`NothingToDo` if no work remains.
+    """
+    view = facts.view
+    listed, hosts = lookup.read_node_ips(view), _list_remaining_hosts(facts)
+    # A member that is missing from NODE_IPS indicates an incomplete membership change, not an interrupted recovery.
+    is_incomplete = not health.all_member_hosts(view) <= {*hosts}
+    discarded = _find_discarded_nodes(facts, ahead, is_incomplete=is_incomplete)
+    waiting = [host for host in hosts if not _is_member_of_both(view, host) or view.name_at(host) in discarded]
+    joins = _arrange_joins(view, hosts, _find_joining_nodes(view, waiting, discarded, ahead), discarded, ahead)
+    can_finish = len(joins.nodes) == len(waiting) and not is_incomplete
+    first = view.node_at(hosts[0]) if hosts else None
+    target = view.node(facts.choice.node) or first  # A resumed run passes this node to --copy.
+    selections = keep_clusters(facts, joins.set_aside)
+    if discarded and target is not None and (listed == hosts or not can_finish):
+        return Rejoin(selections, target, joins)
+    if first is not None and can_finish and _has_remaining_work(view, joins):
+        return Reconcile(selections, target or first, first, joins)
+    return _decide_cleanup(facts)
+
+
+def _list_remaining_hosts(facts: RecoveryFacts) -> tuple[str, ...]:
+    """Return NODE_IPS without the hosts that the operator declares lost, unless they are still members."""
+    removed = facts.gone_hosts - health.all_member_hosts(facts.view)
+    return tuple(host for host in lookup.read_node_ips(facts.view) if host not in removed)
+
+
+def _is_member_of_both(view: ClusterView, host: str) -> bool:
+    return all(host in health.member_hosts(view, database) for database in DATABASES)
+
+
+def _find_discarded_nodes(facts: RecoveryFacts, ahead: CopiesAhead, *, is_incomplete: bool) -> set[str]:
+    """Return the names of the nodes whose copies the operator has chosen to discard.
+
+    During an incomplete membership change, choosing a node of the running cluster also discards all other clusters.
+    """
+    view = facts.view
+    discarded = {copy.node for copies in ahead.values() for copy in copies}
+    if is_incomplete and (chosen := view.node(facts.choice.node)) and not _find_foreign_servers(view, chosen, ahead):
+        discarded |= {node.name for node in view.nodes if _find_foreign_servers(view, node, ahead)}
+    return discarded
+
+
+def _find_joining_nodes(view: ClusterView, waiting: list[str], discarded: set[str], ahead: CopiesAhead) -> list[Node]:
+    """Return the nodes at the ``waiting`` hosts that a recovery can add."""
+    nodes = [node for host in waiting if (node := view.node_at(host)) is not None and node.ready]
+    # A server that was kicked from one database does not rejoin by itself. It needs the repair procedure.
+    kicked = _find_crashing_members(view) - discarded
+    nodes = [node for node in nodes if node.name not in kicked or _find_foreign_servers(view, node, ahead)]
+    return [node for node in nodes if not _is_added_by_other_change(view, node)]
+
+
+def _find_crashing_members(view: ClusterView) -> set[str | None]:
+    """Return the names of the members' nodes whose pod has restarted and is not Ready."""
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.restarts and not pod.ready)
+    return {pod.node for pod in pods if pod.address in health.all_member_hosts(view)}
+
+
+def _is_added_by_other_change(view: ClusterView, node: Node) -> bool:
+    """Check whether an unfinished membership change is adding ``node``, so that the recovery must leave it alone.
+
+    This is the case if the rollout is paused, and the node's pod does not list its own address.
+    """
+    central = view.workload(CENTRAL)
+    if central is None or not central.paused:
+        return False
+    addresses = {pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
+    return node.address not in (addresses.get(node.name) or lookup.read_node_ips(view))
+
+
+def _arrange_joins(
+    view: ClusterView, hosts: tuple[str, ...], nodes: list[Node], discarded: set[str], ahead: CopiesAhead
+) -> Joins:
+    """Determine the files to set aside before ``nodes`` join, including the files on other ``discarded`` nodes."""
+    without_pod = [node for node in nodes if view.central_pod(node.name) is None]
+    outside = [(db, node) for node in view.nodes if node.name in discarded and node not in nodes for db in ahead]
+    return Joins(hosts, nodes, _find_rejoining_nodes(view, nodes, ahead), without_pod, outside)
+
+
+def _find_rejoining_nodes(view: ClusterView, nodes: list[Node], ahead: CopiesAhead) -> list[RejoiningNode]:
+    """Return the ``nodes`` that have a file of another cluster, or one of the copies in ``ahead``.
+
+    Servers that are still joining are restarted last, because a joining server adopts the first cluster ID that it
+    receives. Running members of the discarded cluster connect to every address that they know.
+    """
+    rejoining = []
+    for node in nodes:
+        if foreign := _find_foreign_servers(view, node, ahead):
+            databases = [db for db in DATABASES if db in foreign or node.address not in health.member_hosts(view, db)]
+            rejoining.append(RejoiningNode(node, foreign, databases))
+    return sorted(rejoining, key=_has_joining_server)
+
+
+def _has_joining_server(rejoining: RejoiningNode) -> bool:
+    return any(status is not None and health.is_joining(status) for status in rejoining.foreign.values())
+
+
+def _find_foreign_servers(
+    view: ClusterView, node: Node, copies_ahead: CopiesAhead
+) -> dict[Database, MemberStatus | None]:
+    """Return the status of each server on ``node`` that belongs to another cluster or whose copy is to be discarded.
+
+    The status is None if the server does not respond.
+    """
+    statuses = {db: dict(view.statuses(db)).get(node.name) for db in DATABASES}
+    discarded = [db for db, copies in copies_ahead.items() if any(copy.node == node.name for copy in copies)]
+    return {
+        db: status
+        for db, status in statuses.items()
+        if db in discarded or (status is not None and health.is_foreign(view, db, status))
+    }
+
+
+def _has_remaining_work(view: ClusterView, joins: Joins) -> bool:
+    """Check whether a node must join, a file must be set aside, or a label or an address list is outdated."""
+    if joins.nodes or joins.outside or lookup.read_node_ips(view) != joins.hosts:
+        return True
+    if any(node.address not in joins.hosts for node in view.labelled()):
+        return True
+    environments = [workload.env for workload in lookup.find_clients(view)]
+    environments += [pod.env for pod in find_restartable_pods(view)]
+    return any(split_list(env["OVN_DB_IPS"]) != joins.hosts for env in environments if "OVN_DB_IPS" in env)
+
+
+def _decide_cleanup(facts: RecoveryFacts) -> CleanUp | Refuse:
+    """Decide to rename leftover files. Raise :class:`NothingToDo` if there are none."""
+    if facts.choice.node and (refusal := _check_unresponsive_nodes(facts)):
+        return refusal
+    view = facts.view
+    plan = recover_leftovers.plan_leftover_cleanup(view, facts.gone, facts.choice.node, facts.files, facts.arguments)
+    if plan is None:
+        raise NothingToDo("nb and sb both have a leader, so there is nothing to recover", todo="ovnswap status")
+    renames = [step for step in plan.steps if isinstance(step, steps.SetAside)]
+    return CleanUp(keep_clusters(facts, [(step.database, lookup.find_node(view, step.node)) for step in renames]), plan)
+
+
+def _check_unresponsive_nodes(facts: RecoveryFacts) -> Refuse | None:
+    """Require the files of Ready nodes that run no server, because they may hold the copy that ``--copy`` discards.
+
+    Return a refusal if reading them failed. Raise :class:`BadInput` if no attempt was made to read them.
+    """
+    view, files = facts.view, facts.files
+    running = {host for database in DATABASES for host in health.running_hosts(view, database)}
+    names = [node.name for node in candidate_nodes(view) if node.ready and node.address not in running]
+    if refusal := refuse_unread(facts, {name: files[name] for name in names if name in files}, list(DATABASES)):
+        return refusal
+    if uninspected := [name for name in names if is_uninspected(files, name)]:
+        raise explain_uninspected_files(view, (), uninspected, facts.arguments)
+    return None

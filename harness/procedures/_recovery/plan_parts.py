@@ -1,0 +1,59 @@
+"""Steps and checks that several kinds of recovery plan share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from harness.cluster import CENTRAL, ClusterView, Node
+from harness.cluster.addresses import split_list
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, REFUSED, Check
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.procedures import steps
+from harness.procedures.diagnosis.conditions import tls
+from harness.procedures.membership import build_client_updates
+from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.steps import Step
+
+
+def create_plan(
+    node: Node, plan_steps: Iterable[Step], order: str, notes: Iterable[str] = (), checks: Iterable[Check] = ()
+) -> Plan:
+    """Return a recovery plan whose target is ``node``."""
+    target = lookup.to_target(node)
+    return Plan(
+        ProcedureName.GUARDED, PlanVerb.RECOVER, None, target, tuple(plan_steps), order, tuple(notes), tuple(checks)
+    )
+
+
+def start_member(view: ClusterView, node: Node, replicas: int) -> list[Step]:
+    label = steps.Label(node.name, *view.label)
+    return [label, steps.Scale(CENTRAL, replicas), steps.AwaitVoter(node.name, node.address)]
+
+
+def update_clients(view: ClusterView, addresses: tuple[str, ...]) -> list[Step]:
+    """Return the steps that point the clients to a new cluster. Deployments restart even if their addresses stay."""
+    *clients, end = build_client_updates(view, addresses)
+    return [*clients, *restart_write_clients(view, addresses), end]
+
+
+def restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iterator[Step]:
+    """Yield steps that restart the client Deployments whose OVN_DB_IPS already equals ``addresses``.
+
+    The other Deployments restart anyway when the variable changes.
+    """
+    for client in lookup.find_clients(view):
+        if client.kind == "Deployment" and split_list(client.env["OVN_DB_IPS"]) == addresses:
+            yield from (steps.RestartWriter(client.app), steps.AwaitClients(client.name))
+
+
+def check_installation(view: ClusterView, addresses: tuple[str, ...]) -> list[Check]:
+    """Check that the Kube-OVN release and the TLS settings allow a new cluster to grow to ``addresses``."""
+    checks, release = [], view.versions.kube_ovn
+    if release in INTEGRITY_CHECK_RELEASES and len(addresses) > 1:
+        seen = f"Kube-OVN {release} deletes a database that has fewer members than NODE_IPS has addresses"
+        checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", "upgrade Kube-OVN first"))
+    checks += tls.tls_off.detect(view)
+    if len(addresses) > 1:
+        checks += tls.tls_switched.detect(view)
+    return checks
