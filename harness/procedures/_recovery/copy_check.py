@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.cluster import DatabaseCopy
+from harness.cluster import Database, DatabaseCopy
 from harness.cluster.database_copy import copies_ahead, describe_copies, rank_copies, was_replaced
 from harness.procedures._recovery.decisions import CopySelection, Decision
 from harness.procedures._recovery.facts import RecoveryFacts
@@ -16,9 +16,9 @@ def assert_no_newer_copy_is_discarded(facts: RecoveryFacts, decision: Decision) 
 
     The operator accepts that loss by passing a node that has a copy to ``--copy``.
     """
-    if _has_chosen_copy(facts):
-        return
     for selection in decision.selections:
+        if _has_chosen_copy(facts, selection.database):
+            continue
         if newer := [copy for copy in selection.discarded if _is_newer(facts, copy, selection)]:
             nodes = dict.fromkeys(copy.node for copy in (*rank_copies(newer), *selection.kept))
             options = "; or ".join(f"--copy {word(node)}" for node in nodes)
@@ -29,9 +29,12 @@ def assert_no_newer_copy_is_discarded(facts: RecoveryFacts, decision: Decision) 
             )
 
 
-def _has_chosen_copy(facts: RecoveryFacts) -> bool:
-    """Check whether ``--copy`` has the name or the address of a node that has a copy."""
-    if not facts.choice.node:
+def _has_chosen_copy(facts: RecoveryFacts, database: Database) -> bool:
+    """Check whether ``--copy`` has the name or the address of a node that has a copy, and applies to ``database``.
+
+    Selecting the regular file of one database is not a choice between the copies of the other database.
+    """
+    if not facts.choice.node or facts.choice.database not in (None, database):
         return False
     holders = {copy.node for copy in facts.copies}
     return any(facts.choice.node in (node.name, node.address) for node in facts.view.nodes if node.name in holders)

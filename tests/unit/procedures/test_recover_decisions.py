@@ -96,3 +96,15 @@ def test_recover_fails_if_decision_discards_copy_that_is_ahead_of_running_cluste
     with pytest.raises(BadInput) as raised:
         recover(view, (), "", files.get)
     assert mentions(raised.value.todo, f"--copy {E}")
+
+
+def test_choosing_nb_file_does_not_discard_sb_copies_that_are_ahead_of_sb_leader():
+    """The first node has bootstrapped an empty sb, so the other members look as if they were kicked from sb."""
+    lone_sb = tuple(report for report in healthy(1).view().reports if report.database is Database.SB)
+    view = replace(healthy(3).view(), reports=lone_sb)
+    files = {node: files_on(node, 9000, "e3f4", members=(A, B, C)) for node in (B, C)}
+    with pytest.raises(BadInput) as raised:
+        recover(view, (), f"{B}/{Database.NB.file}", files.get)
+    assert mentions(raised.value.seen, "sb")
+    assert has_tag(raised.value.todo, Advice.CHOOSE_COPY)
+    assert recover(view, (), B, files.get).target.node == B
