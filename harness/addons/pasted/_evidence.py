@@ -94,18 +94,20 @@ class EvidenceFinder:
             for name, row in pods.items()
             for message in row.pod.messages
         ]
+        # Events have no timestamps. Unless their pod is failing, staleness.py rates them by their place in the input.
+        failing = {name for name, row in pods.items() if not row.pod.ready}
+        found = [item for item in self._found if item.origin is not _Origin.EVENT or item.pod in failing]
         current, old = [], []
-        for item in (*statuses, *self._found):
+        for item in (*statuses, *found):
             row = pods.get(item.pod)
             age = now - item.message.at if now is not None and item.message.at is not None else None
             evidence = Evidence(item.message, item.pod if row is not None else "", str(item.source), age)
-            is_failing = row is not None and not row.pod.ready
             if not _is_known_to_be_old(item, now, row):
-                if is_failing or evidence.is_recent or (item.source.name, item.source.line) not in reported:
+                if item.pod in failing or evidence.is_recent or (item.source.name, item.source.line) not in reported:
                     current.append(evidence)
             elif item.message.severity >= Severity.WARNING:
                 old.append((item.source, item.message))
-        rated = frozenset((item.source.name, item.source.line) for item in self._found)
+        rated = frozenset((item.source.name, item.source.line) for item in found)
         return ResolvedEvidence(drop_repetitions(current), tuple(old), self._parse_certificates(now), rated)
 
     def _parse_certificates(self, now: float | None) -> tuple[Certificate, ...]:
@@ -121,8 +123,6 @@ class EvidenceFinder:
 
 def _is_known_to_be_old(item: _Found, now: float | None, row: PodRow | None) -> bool:
     """Return whether ``item`` is old. Without the current time, its log's newest line gives a minimum age."""
-    if item.origin is _Origin.EVENT:  # An event reports why a pod does not start, so it is old once the pod is Ready.
-        return row is None or row.pod.ready
     reference = now if now is not None else item.newest
     if item.message.at is None or reference is None:
         return False
