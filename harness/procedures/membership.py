@@ -202,6 +202,39 @@ def _build_change_plan(
     view: ClusterView, old: Node | None, new: Node | None, options: PlanOptions, reconciled: frozenset[str]
 ) -> Plan:
     """Build the plan that removes ``old`` and adds ``new`` in the best order. Either node may be None."""
+    after = _choose_final_addresses(view, old, new, options)
+    best = choose_order(view, after)
+    clients = build_client_updates(view, after, options)
+    plan_steps = _build_preparation_steps(view, old, new, reconciled)
+    ordered_steps = StepBuilder(view, best, after, clients, accept_stall=options.accept_stall).build()
+    if not view.knows(Fact.NODE_IPS) and not any(isinstance(step, steps.SetEnv) for step in ordered_steps):
+        # The Deployment's NODE_IPS may differ from that of its pods, and resuming the rollout would apply it.
+        ordered_steps += build_pause_steps(after)
+    plan_steps += ordered_steps
+    if steps.ResumeRollout(CENTRAL) not in plan_steps:
+        plan_steps.append(steps.ResumeRollout(CENTRAL))
+    plan_steps += [
+        steps.SetMinReadySeconds(CENTRAL, 0),
+        steps.RolloutStatus("Deployment", CENTRAL),
+        steps.AwaitInOrder(),
+    ]
+    if old is not None and lookup.has_node_object(view, old):
+        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory))
+        clients += build_monitor_move(view, old.name)
+    verb = "add" if old is None else "remove" if new is None else "replace"
+    targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]
+    notes = _build_node_notes(view, old, new)
+    if verb == PlanVerb.REMOVE:
+        notes += _warn_about_small_cluster(view, len(after))
+    order = _explain_order(view, old, new, best)
+    plan = Plan(ProcedureName.GUARDED, verb, targets[0], targets[1], (*plan_steps, *clients), order, notes)
+    return replace(plan, checks=tuple(_run_checks(view, old, new, plan, best, options)))
+
+
+def _choose_final_addresses(
+    view: ClusterView, old: Node | None, new: Node | None, options: PlanOptions
+) -> tuple[str, ...]:
+    """Return the addresses that NODE_IPS lists after the change, in their final order."""
     members = _find_current_members(view, options)
     after = tuple(host for host in members if old is None or host != old.address)
     if new is not None and not (new.address in after and lookup.is_member(view, new)):
@@ -211,10 +244,15 @@ def _build_change_plan(
     if options.mend:
         running = (split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL))
         after = next((addresses for addresses in running if {*addresses} == {*after}), after)
+    return after
+
+
+def _build_preparation_steps(
+    view: ClusterView, old: Node | None, new: Node | None, reconciled: frozenset[str]
+) -> list[Step]:
+    """Return the steps that wait for a healthy cluster, back up the databases and clear the new node's files."""
     alive = old is not None and _is_alive(view, old)
     ignored = [node.address for node in (None if alive else old, new) if node is not None]
-    best = choose_order(view, after)
-    clients = build_client_updates(view, after, options)
     blocked = _find_blocked_members(view, old)
     down = tuple(dict.fromkeys([*ignored, *sorted(reconciled), *(node.address for node in blocked)]))
     plan_steps: list[Step] = [
@@ -222,31 +260,19 @@ def _build_change_plan(
         *(steps.AwaitVoter(node.name, node.address, down) for node in blocked),
         *map(steps.Backup, DATABASES),
     ]
-    plan_steps += _clear_new_node(view, new) if new is not None else []
-    ordered_steps = StepBuilder(view, best, after, clients, accept_stall=options.accept_stall).build()
-    if not view.knows(Fact.NODE_IPS) and not any(isinstance(step, steps.SetEnv) for step in ordered_steps):
-        # The Deployment's NODE_IPS may differ from that of its pods, and resuming the rollout would apply it.
-        ordered_steps += build_pause_steps(after)
-    plan_steps += ordered_steps
-    plan_steps += [] if steps.ResumeRollout(CENTRAL) in plan_steps else [steps.ResumeRollout(CENTRAL)]
-    plan_steps += [
-        steps.SetMinReadySeconds(CENTRAL, 0),
-        steps.RolloutStatus("Deployment", CENTRAL),
-        steps.AwaitInOrder(),
-    ]
+    if new is not None:
+        plan_steps += _clear_new_node(view, new)
+    return plan_steps
+
+
+def _build_node_notes(view: ClusterView, old: Node | None, new: Node | None) -> tuple[str, ...]:
+    """Return the notes for the operator about the old and the new node."""
     notes: tuple[str, ...] = ()
-    if old is not None and lookup.has_node_object(view, old):
-        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory))
-        clients += build_monitor_move(view, old.name)
-    elif old is not None:
+    if old is not None and not lookup.has_node_object(view, old):
         notes = (f"no Node has the address {old.address}. Clear that machine's database files before it reconnects",)
-    verb = "add" if old is None else "remove" if new is None else "replace"
-    targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]
-    notes += _warn_about_small_cluster(view, len(after)) if verb == PlanVerb.REMOVE else ()
-    notes += (f"stop any automation that kicks unknown servers; it would remove {new.name}",) if new else ()
-    order = _explain_order(view, old, new, best)
-    plan = Plan(ProcedureName.GUARDED, verb, targets[0], targets[1], (*plan_steps, *clients), order, notes)
-    return replace(plan, checks=tuple(_run_checks(view, old, new, plan, best, options)))
+    if new is not None:
+        notes += (f"stop any automation that kicks unknown servers; it would remove {new.name}",)
+    return notes
 
 
 def _find_blocked_members(view: ClusterView, old: Node | None) -> list[Node]:
@@ -298,13 +324,37 @@ def _explain_order(view: ClusterView, old: Node | None, new: Node | None, best: 
 def _run_checks(
     view: ClusterView, old: Node | None, new: Node | None, plan: Plan, best: ChosenOrder, options: PlanOptions
 ) -> Iterator[Check]:
-    alive = old is not None and _is_alive(view, old)
-    targets = [node for node in (old, new) if node is not None]
-    ignored = [node for node in targets if node is new or not alive] + _find_blocked_members(view, old)
     node_ips_values = [
         step.addresses for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL
     ]
     after = node_ips_values[-1] if node_ips_values else lookup.read_node_ips(view)
+    yield from _check_cluster_health(view, old, new)
+    if old is not None and not options.mend:
+        if _is_alive(view, old):
+            yield from plan_checks.check_rollout(view, after)
+        else:
+            yield from plan_checks.check_old_node_starting(view, after, old)
+    if new is not None:
+        yield from plan_checks.check_new_node(view, new, options.files if _clear_new_node(view, new) else None)
+    if new is not None or CommandKind.ROLL in best.verbs:
+        members = len(after) if best.order.cost.without else max(3, len(after))
+        for check in plan_checks.check_restart_quorum(view, members, options.accept_stall):
+            yield _adapt_restart_advice(view, old, new, check)
+    yield from plan_checks.check_first_address(
+        view, next((addresses for addresses in node_ips_values if addresses != view.node_ips), after)
+    )
+    is_done = best.change.is_done(best.change.initial_state)  # Only the clients remain, so nothing is kicked.
+    yield from plan_checks.check_version(view, kick_first=not (is_done or best.change.leader_deletes_database))
+    yield from plan_checks.check_drift(view)
+    if not best.order.steps and not is_done:
+        yield _build_no_order_refusal(view, old, new, after)
+
+
+def _check_cluster_health(view: ClusterView, old: Node | None, new: Node | None) -> Iterator[Check]:
+    """Check the quorum, the Raft members and the pods. The new node is exempt, and so is an old node that is down."""
+    alive = old is not None and _is_alive(view, old)
+    targets = [node for node in (old, new) if node is not None]
+    ignored = [node for node in targets if node is new or not alive] + _find_blocked_members(view, old)
     # Members whose pod waits for a transfer of the nb leadership are not live yet, so this check would fail. The plan
     # waits for them first, and its quorum forecast (Q-PLAN) covers the removal instead.
     if old is not None and not (alive and new is not None) and not _find_blocked_members(view, old):
@@ -314,38 +364,24 @@ def _run_checks(
     yield from plan_checks.check_pods(
         view, _find_pod_node_names(view, ignored), old.name if old is not None and not alive else ""
     )
-    if old is not None and not options.mend:
-        yield from (
-            plan_checks.check_rollout(view, after) if alive else plan_checks.check_old_node_starting(view, after, old)
-        )
-    if new is not None:
-        yield from plan_checks.check_new_node(view, new, options.files if _clear_new_node(view, new) else None)
-    if new is not None or CommandKind.ROLL in best.verbs:
-        members = len(after) if best.order.cost.without else max(3, len(after))
-        for check in plan_checks.check_restart_quorum(view, members, options.accept_stall):
-            if old is not None and new is not None:  # This is already a replacement, so do not suggest one.
-                yield (
-                    check if check.verdict == preflight.OK else replace(check, todo="add --accept-stall to allow it")
-                )
-            elif (
-                check.verdict == preflight.REFUSED
-                and old is not None
-                and (restore_commands := _build_restore_commands(view, old))
-            ):
-                todo = f"if {old.name} is up, restore its pod and rerun this command once its servers respond; or "
-                yield replace(check, todo=todo + check.todo, commands=restore_commands)
-            else:
-                yield check
-    yield from plan_checks.check_first_address(
-        view, next((addresses for addresses in node_ips_values if addresses != view.node_ips), after)
-    )
-    is_done = best.change.is_done(best.change.initial_state)  # Only the clients remain, so nothing is kicked.
-    yield from plan_checks.check_version(view, kick_first=not (is_done or best.change.leader_deletes_database))
-    yield from plan_checks.check_drift(view)
-    if not best.order.steps and not is_done:
-        seen = "no order of commands was found that makes this change without losing quorum"
-        todo = _suggest_replacement(view, old, after) if old is not None and new is None else ""
-        yield Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state", todo)
+
+
+def _adapt_restart_advice(view: ClusterView, old: Node | None, new: Node | None, check: Check) -> Check:
+    """Return the restart quorum ``check`` with a suggested fix that suits the requested change."""
+    if old is None:
+        return check
+    if new is not None:  # This is already a replacement, so do not suggest one.
+        return check if check.verdict == preflight.OK else replace(check, todo="add --accept-stall to allow it")
+    if check.verdict == preflight.REFUSED and (restore_commands := _build_restore_commands(view, old)):
+        todo = f"if {old.name} is up, restore its pod and rerun this command once its servers respond; or "
+        return replace(check, todo=todo + check.todo, commands=restore_commands)
+    return check
+
+
+def _build_no_order_refusal(view: ClusterView, old: Node | None, new: Node | None, after: tuple[str, ...]) -> Check:
+    seen = "no order of commands was found that makes this change without losing quorum"
+    todo = _suggest_replacement(view, old, after) if old is not None and new is None else ""
+    return Check(NO_ORDER, preflight.REFUSED, seen, "the search starts from the cluster's current state", todo)
 
 
 def _suggest_replacement(view: ClusterView, old: Node, after: tuple[str, ...]) -> str:

@@ -117,13 +117,8 @@ class PlanRequest:
         if backup is not None:
             return cls(plan.procedure, plan.verb, backup.file, backup.database.value)
         spare = plan.new.node if plan.verb == PlanVerb.REPLACE and plan.new is not None else ""
-        stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps)
-        stall |= plan.verb == PlanVerb.REPAIR and any(check.id == "Q-ROLL" for check in plan.checks)
-        stall |= any(check.id == STALL for check in plan.checks)
+        stall, gone = _accepts_stall(plan), _find_gone_nodes(plan)
         batch_sizes = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
-        gone = next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
-        if plan.verb == PlanVerb.RECOVER and all(isinstance(step, SetAside) for step in plan.steps):
-            gone = tuple(dict.fromkeys(step.node for step in plan.steps if isinstance(step, SetAside)))
         from_kubernetes = any(isinstance(step, RemoveChassis) for step in plan.steps)
         files = (
             name
@@ -134,6 +129,22 @@ class PlanRequest:
         node, batch_size = next(files, plan.target.node), next(batch_sizes, 0)
         reconcile = any(check.id == MENDED for check in plan.checks)
         return cls(plan.procedure, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
+
+
+def _accepts_stall(plan: Plan) -> bool:
+    """Return whether the steps or checks of ``plan`` show that it was requested with ``--accept-stall``."""
+    if any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps):
+        return True
+    if plan.verb == PlanVerb.REPAIR and any(check.id == "Q-ROLL" for check in plan.checks):
+        return True
+    return any(check.id == STALL for check in plan.checks)
+
+
+def _find_gone_nodes(plan: Plan) -> tuple[str, ...]:
+    """Return the nodes that the operator declared permanently lost when requesting ``plan``."""
+    if plan.verb == PlanVerb.RECOVER and all(isinstance(step, SetAside) for step in plan.steps):
+        return tuple(dict.fromkeys(step.node for step in plan.steps if isinstance(step, SetAside)))
+    return next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
 
 
 _RECORDED_FIELDS = tuple(

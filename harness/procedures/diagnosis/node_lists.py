@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, health, placement
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
 from harness.cluster.rollout_order import BRAKE
@@ -42,7 +42,7 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
 
     Yield nothing if the configuration is consistent or unknown.
     """
-    central, hosts, (key, value) = view.workload(CENTRAL), frozenset(desired_node_ips(view)), view.label
+    central, hosts = view.workload(CENTRAL), frozenset(desired_node_ips(view))
     if central is None or not hosts or not view.knows(Fact.NODE_IPS):
         return
     # Do not remove a label, a replica or a client address if the members are unknown, or if no node has one of the
@@ -51,20 +51,8 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     members = health.all_member_hosts(view)
     is_uncertain = not members or any(view.node_at(host) is None for host in hosts | members)
     podless = frozenset(host for host in hosts if view.central_pod(view.name_at(host)) is None)
-    for node in view.nodes if view.knows(Fact.LABELLED) else ():
-        is_placed, is_member, pod = node in view.labelled(), node.address in hosts, view.central_pod(node.name)
-        if is_member and not is_placed:
-            yield Label(node.name, key, value), frozenset({node.address})
-        elif is_placed and not is_member and not is_uncertain and not placement.is_reserved(key):
-            yield Unlabel(node.name, key), frozenset({node.address})
-        # A pod on a non-member node uses up a replica that a listed node needs. Delete it if it is not Ready. If no
-        # server responds, the members are unknown, so also require that the pod has crashed, and that a listed node
-        # exists to take its place. Otherwise, the pod may be the only sign of a member whose address has changed.
-        has_crashed = bool(pod and pod.restarts) and all(view.report(db, node.name) is not None for db in DATABASES)
-        can_move = has_crashed and any(view.node_at(host) is not None for host in podless)
-        is_stray = (podless and not is_uncertain) or ((members or can_move) and not is_placed)
-        if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
-            yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
+    if view.knows(Fact.LABELLED):
+        yield from _reconcile_nodes(view, hosts, podless, is_uncertain=is_uncertain)
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not is_uncertain):
         yield Scale(CENTRAL, len(hosts)), podless
     # Set NODE_IPS after the labels and replicas, because it restarts pods. The rollout then waits until the missing
@@ -73,16 +61,64 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
         yield SetEnv("Deployment", CENTRAL, "NODE_IPS", desired_node_ips(view)), differ
     if central.paused:
         yield ResumeRollout(CENTRAL), frozenset()
-    # A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while no pod is
-    # Ready. Scale to 0 and back instead, which re-creates all pods.
+    if stuck := _find_hosts_needing_full_restart(view, hosts):
+        yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
+    if view.knows(Fact.CLIENTS) and not is_uncertain:
+        yield from _reconcile_clients(view, hosts)
+
+
+def _reconcile_nodes(
+    view: ClusterView, hosts: frozenset[str], podless: frozenset[str], *, is_uncertain: bool
+) -> Iterator[tuple[Step, frozenset[str]]]:
+    """Yield the steps that leave the label and the pods only on ``hosts``. The hosts in ``podless`` have no pod."""
+    key, value = view.label
+    for node in view.nodes:
+        is_placed, is_member = node in view.labelled(), node.address in hosts
+        if is_member and not is_placed:
+            yield Label(node.name, key, value), frozenset({node.address})
+        elif is_placed and not is_member and not is_uncertain and not placement.is_reserved(key):
+            yield Unlabel(node.name, key), frozenset({node.address})
+        if not is_member and _has_stray_pod(view, node, podless, is_uncertain=is_uncertain):
+            yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
+
+
+def _has_stray_pod(view: ClusterView, node: Node, podless: frozenset[str], *, is_uncertain: bool) -> bool:
+    """Return whether the pod on the non-member ``node`` should be deleted, because a listed node needs its replica."""
+    pod = view.central_pod(node.name)
+    if pod is None or not pod.active or pod.ready:
+        return False
+    if podless and not is_uncertain:
+        return True
+    if node in view.labelled():
+        return False
+    if health.all_member_hosts(view):
+        return True
+    # No server responds, so the members are unknown. Require that the pod has crashed, and that a listed node exists to
+    # take its place. Otherwise, the pod may be the only sign of a member whose address has changed.
+    has_crashed = bool(pod.restarts) and all(view.report(db, node.name) is not None for db in DATABASES)
+    return has_crashed and any(view.node_at(host) is not None for host in podless)
+
+
+def _find_hosts_needing_full_restart(view: ClusterView, hosts: frozenset[str]) -> frozenset[str]:
+    """Return the ``hosts`` whose pods can start only after the Deployment is scaled to 0 and back.
+
+    A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while no pod is
+    Ready. Scaling to 0 and back re-creates all pods.
+    """
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
     down = [view.leader(db) is None and len(health.running_hosts(view, db)) < majority(len(hosts)) for db in DATABASES]
-    if stuck and (all(down) or (any(down) and not differ and not any(pod.ready for pod in view.pods_of(CENTRAL)))):
-        yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
-    for client in view.workloads if view.knows(Fact.CLIENTS) else ():
+    is_listed = hosts == frozenset(view.node_ips)
+    if all(down) or (any(down) and is_listed and not any(pod.ready for pod in view.pods_of(CENTRAL))):
+        return stuck
+    return frozenset()
+
+
+def _reconcile_clients(view: ClusterView, hosts: frozenset[str]) -> Iterator[tuple[Step, frozenset[str]]]:
+    """Yield a step for each client whose OVN_DB_IPS differs from ``hosts``."""
+    for client in view.workloads:
         given = split_list(client.env.get("OVN_DB_IPS", ""))
-        if given and (differ := hosts.symmetric_difference(given)) and not is_uncertain:
+        if given and (differ := hosts.symmetric_difference(given)):
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", desired_node_ips(view)), differ
 
 
@@ -153,28 +189,49 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
     """
     steps = list(reconcile_steps(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in steps):
-        podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
-        podless &= health.all_member_hosts(view) or podless
-        staying = podless | (health.all_member_hosts(view) & {*view.node_ips} if begun else set())
+        staying = _find_staying_hosts(view)
         steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale) and hosts & staying]
-    led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
-    if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
+    if _has_stale_member_blocking_restart(view):
         # A stale server ID raises the quorum size, and Kubernetes is unaware of it. Do not start a rollout if it would
         # restart a member that quorum needs.
         steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv | ResumeRollout)]
-    # A pod can be Ready although its servers have stopped or are not members, because its probe has not failed yet.
-    # Kubernetes would then count that pod as available, and might delete a member that quorum needs. Keep only the
-    # steps that delete no pod.
-    running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
-    queried = {report.node for report in view.reports}
-    if any(
-        pod.ready and pod.active and pod.node in queried and pod.address not in running for pod in view.pods_of(CENTRAL)
-    ):
+    if _has_ready_pod_without_member(view):
+        # Kubernetes counts that pod as available, and might delete a member that quorum needs. Keep only the steps that
+        # delete no pod.
         grows = (central := view.workload(CENTRAL)) is not None and central.replicas < len(desired_node_ips(view))
         steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale if grows else Label)]
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
         return ()
-    lines = [(step, command) for step, _ in steps for command in step.commands(view)]
+    return tuple(line for step, _ in steps for line in _format_commands(view, step))
+
+
+def _find_staying_hosts(view: ClusterView) -> set[str]:
+    """Return the members that are in NODE_IPS. If the members are unknown, return the listed hosts without a pod."""
+    if members := health.all_member_hosts(view):
+        return {host for host in view.node_ips if host in members}
+    return {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
+
+
+def _has_stale_member_blocking_restart(view: ClusterView) -> bool:
+    """Return whether a stale server ID makes the quorum of a database depend on all of its hosts."""
+    led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
+    return any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led)
+
+
+def _has_ready_pod_without_member(view: ClusterView) -> bool:
+    """Return whether a pod is Ready although its servers have stopped or are not members.
+
+    This happens until the pod's readiness probe fails.
+    """
+    running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
+    queried = {report.node for report in view.reports}
+    return any(
+        pod.ready and pod.active and pod.node in queried and pod.address not in running for pod in view.pods_of(CENTRAL)
+    )
+
+
+def _format_commands(view: ClusterView, step: Step) -> list[str]:
     # kubectl label needs --overwrite on the nodes that already have the label with a different value.
-    other = [node.name for node in view.nodes if view.label[0] in node.labels]
-    return tuple(f"{line}{' --overwrite' * (isinstance(step, Label) and step.node in other)}" for step, line in lines)
+    labelled = [node.name for node in view.nodes if view.label[0] in node.labels]
+    suffix = " --overwrite" if isinstance(step, Label) and step.node in labelled else ""
+    return [f"{line}{suffix}" for line in step.commands(view)]

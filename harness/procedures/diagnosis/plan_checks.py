@@ -8,7 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, nb_leader, placement
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Database,
+    Fact,
+    MemberStatus,
+    Node,
+    Pod,
+    health,
+    nb_leader,
+    placement,
+)
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.cluster.problem_tags import ForeignServer
@@ -126,34 +138,40 @@ def manual_advice(view: ClusterView, database: Database, host: str) -> str:
     """
     own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
     answer = next((status for status in own if host_of(status.address) == host), None)
+    if answer is not None:
+        return _advise_on_lagging_member(view, database, host, answer)
     node = view.node_at(host)
-    leader = view.leader(database)
-    if answer is None and (node is None or not node.ready or lists.reconcile_commands(view, (host,))):
+    if node is None or not node.ready or lists.reconcile_commands(view, (host,)):
         return ""
-    if answer is None and any(
-        hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)
-    ):
+    if any(hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)):
         return ""  # A pod that is missing from one database keeps failing its health check.
-    if answer is None and node is not None and _is_fresh(view, node):
+    if _is_fresh(view, node):
         ready = f"wait until it is Ready (kubectl get pod -n {view.namespace} -w), then check the status again"
         return f"its pod has just been replaced: {ready}"
-    if answer is None:
-        entries = leader[1].entry_at(host) if leader is not None else ()
-        heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=RESTART_GRACE_MS)
-        pod = view.central_pod(node.name) if node is not None else None
-        if heard < RESTART_GRACE_MS and pod is not None and not pod.ready and pod.restarts > 2:
-            return ""  # The pod is crash-looping.
-        if heard < RESTART_GRACE_MS:
-            return (
-                "wait a minute, then check the status again; "
-                "the server stopped responding only recently and may be restarting"
-            )
-        runs = pod is not None and pod.phase == "Running" and not pod.reason
-        reach = (
-            f"check that {view.name_at(host)} and the other members can reach each other on port {database.raft_port}"
+    return _advise_on_unresponsive_member(view, database, host, view.central_pod(node.name))
+
+
+def _advise_on_unresponsive_member(view: ClusterView, database: Database, host: str, pod: Pod | None) -> str:
+    """Return advice for a member that does not respond although its node is Ready, or "" if there is none."""
+    leader = view.leader(database)
+    entries = leader[1].entry_at(host) if leader is not None else ()
+    heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=RESTART_GRACE_MS)
+    if heard < RESTART_GRACE_MS and pod is not None and not pod.ready and pod.restarts > 2:
+        return ""  # The pod is crash-looping.
+    if heard < RESTART_GRACE_MS:
+        return (
+            "wait a minute, then check the status again; "
+            "the server stopped responding only recently and may be restarting"
         )
-        preamble = f"its pod is running, so {reach}; if they can and the server is still unresponsive,"
-        return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
+    runs = pod is not None and pod.phase == "Running" and not pod.reason
+    reach = f"check that {view.name_at(host)} and the other members can reach each other on port {database.raft_port}"
+    preamble = f"its pod is running, so {reach}; if they can and the server is still unresponsive,"
+    return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
+
+
+def _advise_on_lagging_member(view: ClusterView, database: Database, host: str, answer: MemberStatus) -> str:
+    """Return advice for a member that responds with ``answer`` but is not caught up, or "" if there is none."""
+    leader = view.leader(database)
     if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
         return ""  # Another server has replaced this one.
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
@@ -249,33 +267,39 @@ def check_pods(view: ClusterView, ignore: Iterable[str] = (), old_node: str = ""
     be scheduled until the plan has run.
     """
     skipped = frozenset(ignore)
+    here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
+    unschedulable = _find_unschedulable_pods(view, here, old_node)
+    unready = [pod for pod in here if not pod.ready and pod.name not in unschedulable]
+    if not unready:
+        return [Check("PODS", OK, "every ovn-central pod is Ready")]
+    why = "a plan could not control the restart order, because a rollout replaces unready pods first"
+    if not any(pod.ready for pod in view.pods_of(CENTRAL)):
+        why = "no ovn-central pod is Ready, so both databases may be down"
+    return [_unready_pod_refusal(view, pod, why) for pod in unready]
+
+
+def _find_unschedulable_pods(view: ClusterView, pods: list[Pod], old_node: str) -> list[str]:
+    """Return the names of the Pending ``pods`` that are expected to have no node until a plan has run."""
     central = view.workload(CENTRAL)
     # An interrupted run can leave an extra replica.
     has_extra_replica = central is not None and central.replicas > len(view.labelled())
     has_extra_replica |= bool(old_node) and not any(p.active and p.node == old_node for p in view.pods_of(CENTRAL))
-    here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
-    waiting = [pod.name for pod in here if pod.node is None and pod.phase == "Pending"]
+    waiting = [pod.name for pod in pods if pod.node is None and pod.phase == "Pending"]
     # Each member that has lost its node and its pod leaves one pod Pending until the member is replaced.
     gone = {host for host in health.all_member_hosts(view) if (node := view.node_at(host)) is None or not node.ready}
     gone -= {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
-    unschedulable = waiting if has_extra_replica else waiting[: len(gone)]
-    unready = [pod for pod in here if not pod.ready and pod.name not in unschedulable]
-    if not unready:
-        return [Check("PODS", OK, "every ovn-central pod is Ready")]
-    checks, why = [], "a plan could not control the restart order, because a rollout replaces unready pods first"
-    if not any(pod.ready for pod in view.pods_of(CENTRAL)):
-        why = "no ovn-central pod is Ready, so both databases may be down"
-    for pod in unready:
-        node = view.node(pod.node or "")
-        seen = (
-            f"pod {pod.name} {f'on {pod.node} is not Ready' if pod.node else 'is not scheduled'}"
-            + f": {pod.reason}" * bool(pod.reason)
-        )
-        advice = f"wait until the pod is Ready, or find the cause: kubectl describe pod -n {view.namespace} {pod.name}"
-        host = node.address if node is not None else pod.address
-        todo = advice if node is None or node.ready else ""
-        checks.append(Check("PODS", REFUSED, seen, why, todo, hosts=(host,) if host else ()))
-    return checks
+    return waiting if has_extra_replica else waiting[: len(gone)]
+
+
+def _unready_pod_refusal(view: ClusterView, pod: Pod, why: str) -> Check:
+    node = view.node(pod.node or "")
+    seen = f"pod {pod.name} on {pod.node} is not Ready" if pod.node else f"pod {pod.name} is not scheduled"
+    if pod.reason:
+        seen += f": {pod.reason}"
+    advice = f"wait until the pod is Ready, or find the cause: kubectl describe pod -n {view.namespace} {pod.name}"
+    host = node.address if node is not None else pod.address
+    todo = advice if node is None or node.ready else ""
+    return Check("PODS", REFUSED, seen, why, todo, hosts=(host,) if host else ())
 
 
 def check_rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:

@@ -241,45 +241,48 @@ class OrderSearch:
         """
         if not state.held and command.verb not in (CommandKind.HOLD, CommandKind.TELL):
             return False
-        live, ready, both = self.find_live(state), self.find_ready(state), state.nb & state.sb
+        live, ready = self.find_live(state), self.find_ready(state)
         bit = 1 << command.what if command.verb not in (CommandKind.LIST, CommandKind.TELL) else 0
         are_others_running = not (state.nb | state.sb) & ~live & ~bit  # All other members are running.
         # A new node must join before a live member is kicked or restarted. If it never joins, the members are
         # unchanged.
-        not_joined = self.target_members & ~both
+        not_joined = self.target_members & ~(state.nb & state.sb)
         match command.verb:
             case CommandKind.KICK_NB | CommandKind.KICK_SB:
-                remaining = (state.nb if command.verb is CommandKind.KICK_NB else state.sb) & ~bit
-                address_masks = [
-                    state.pods[node] & (1 << len(state.pods)) - 1 for node in self.nodes if live >> node & 1
-                ]
-                is_next = command.verb is CommandKind.KICK_NB or not bit & state.nb
-                deleted = self.leader_deletes_database and any(
-                    listed.bit_count() > remaining.bit_count() for listed in address_masks
-                )
-                return (
-                    are_others_running
-                    and is_next
-                    and _count_tolerated_failures(live, remaining) >= 0
-                    and not deleted
-                    and not (bit & ready and not_joined)
-                )
+                return are_others_running and not (bit & ready and not_joined) and self._can_kick(state, command, live)
             case CommandKind.UNLABEL:
                 return state.kept or not bit & (state.nb | state.sb)
             case CommandKind.KEEP:
                 return are_others_running
             case CommandKind.ROLL if bit & ready:
-                kinds = {state.pods[node] for node in self.find_outdated(state)}
-                kept = state.kept and len(kinds) == 1  # With several old ReplicaSets, the oldest shrinks first.
-                certain = kept or not ready & ~self.target_members or len(self.find_outdated(state)) == 1
                 return (
-                    are_others_running and certain and not not_joined and not bit & self.target_members & ~state.listed
+                    are_others_running
+                    and self._is_roll_predictable(state, ready)
+                    and not not_joined
+                    and not bit & self.target_members & ~state.listed
                 )
             case CommandKind.ROLL:
                 return are_others_running and len(self._find_next_to_replace(state)) == 1
             case CommandKind.RELEASE:
                 return self.is_done(state._replace(held=False))
         return True
+
+    def _can_kick(self, state: ModelState, command: ModelCommand, live: int) -> bool:
+        """Return whether a kick starts with nb, keeps quorum, and does not make the leader delete its database."""
+        bit = 1 << command.what
+        remaining = (state.nb if command.verb is CommandKind.KICK_NB else state.sb) & ~bit
+        address_masks = [state.pods[node] & (1 << len(state.pods)) - 1 for node in self.nodes if live >> node & 1]
+        is_next = command.verb is CommandKind.KICK_NB or not bit & state.nb
+        deleted = self.leader_deletes_database and any(
+            listed.bit_count() > remaining.bit_count() for listed in address_masks
+        )
+        return is_next and _count_tolerated_failures(live, remaining) >= 0 and not deleted
+
+    def _is_roll_predictable(self, state: ModelState, ready: int) -> bool:
+        """Return whether the rollout cannot delete a departing member's Ready pod before the other outdated pods."""
+        kinds = {state.pods[node] for node in self.find_outdated(state)}
+        kept = state.kept and len(kinds) == 1  # With several old ReplicaSets, the oldest shrinks first.
+        return kept or not ready & ~self.target_members or len(self.find_outdated(state)) == 1
 
     def _apply_command(
         self, command: ModelCommand, state: ModelState, seconds: int = COMMAND, **changes: object

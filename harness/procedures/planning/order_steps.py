@@ -234,8 +234,6 @@ class StepBuilder:
 
     def _convert_command(self, command: ModelCommand, state: ModelState, next_state: ModelState) -> Iterator[Step]:
         argument, name = command.what, self._get_name(command.what) if command.verb in NODE_COMMANDS else ""
-        # The new node's pod must exist before the rollout starts, or the rollout would replace a member's pod first.
-        placed = [node for node in self._change.nodes if next_state.pods[node] and not state.pods[node]]
         match command.verb:
             case CommandKind.KICK_NB | CommandKind.KICK_SB:
                 yield from self._build_kick_steps(
@@ -247,13 +245,9 @@ class StepBuilder:
                 command.verb is CommandKind.LABEL or argument > state.replicas
             ):
                 yield steps.Label(name, *self._view.label) if name else steps.Scale(CENTRAL, argument)
-                for node in placed:  # A pod of an old ReplicaSet joins without a rollout if it lists its own node.
-                    is_member, node_name = (next_state.nb | next_state.sb) >> node & 1, self._get_name(node)
-                    yield steps.AwaitVoter(node_name, self._hosts[node]) if is_member else steps.AwaitPodOn(node_name)
+                yield from self._build_placement_waits(state, next_state)
             case CommandKind.SCALE:
-                rolled = [node for node in self._change.nodes if state.pods[node] != next_state.pods[node] != 0]
-                gone = next((host for host in self._hosts if host not in self._after), "")
-                yield steps.MakeRoom(CENTRAL, argument, gone) if rolled else steps.ScaleIn(CENTRAL, argument)
+                yield self._build_scale_down_step(argument, state, next_state)
             case CommandKind.KEEP:
                 self._kept = name
                 yield steps.KeepPodForLast(name, not self._change.has_deletion_cost, self._find_unconnected_pair(state))
@@ -265,17 +259,32 @@ class StepBuilder:
                 self._listed = known.get(argument, (*members, *self._after))
                 yield from build_pause_steps(self._listed)
             case CommandKind.TELL:
-                for workload in find_write_clients(self._view):
-                    addresses = tuple(
-                        host for host in self._to_hosts(argument) if not host.endswith(STALE_MEMBER_SUFFIX)
-                    )
-                    yield steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", addresses)
-                    yield steps.AwaitClients(workload.name)
+                yield from self._build_write_client_steps(argument)
             case CommandKind.RELEASE if self._chosen.order.steps[-1].command != command:
                 yield steps.ResumeRollout(CENTRAL)
             case CommandKind.ROLL:
                 yield from build_pause_steps(self._listed)
                 yield from self._build_roll_steps(argument, state, next_state)
+
+    def _build_placement_waits(self, state: ModelState, next_state: ModelState) -> Iterator[Step]:
+        """Yield a step that waits for each pod that a new label or replica creates."""
+        # The new node's pod must exist before the rollout starts, or the rollout would replace a member's pod first.
+        placed = [node for node in self._change.nodes if next_state.pods[node] and not state.pods[node]]
+        for node in placed:  # A pod of an old ReplicaSet joins without a rollout if it lists its own node.
+            is_member, node_name = (next_state.nb | next_state.sb) >> node & 1, self._get_name(node)
+            yield steps.AwaitVoter(node_name, self._hosts[node]) if is_member else steps.AwaitPodOn(node_name)
+
+    def _build_scale_down_step(self, replicas: int, state: ModelState, next_state: ModelState) -> Step:
+        rolled = [node for node in self._change.nodes if state.pods[node] != next_state.pods[node] != 0]
+        gone = next((host for host in self._hosts if host not in self._after), "")
+        return steps.MakeRoom(CENTRAL, replicas, gone) if rolled else steps.ScaleIn(CENTRAL, replicas)
+
+    def _build_write_client_steps(self, mask: int) -> Iterator[Step]:
+        """Yield the steps that set OVN_DB_IPS of the write clients to the nodes in ``mask``."""
+        addresses = tuple(host for host in self._to_hosts(mask) if not host.endswith(STALE_MEMBER_SUFFIX))
+        for workload in find_write_clients(self._view):
+            yield steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", addresses)
+            yield steps.AwaitClients(workload.name)
 
     def _to_hosts(self, mask: int) -> tuple[str, ...]:
         return tuple(host for node, host in enumerate(self._hosts) if mask >> node & 1)

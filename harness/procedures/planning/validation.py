@@ -54,27 +54,11 @@ def validate_plan(
     superseded = [check for check in explained if check.id != "LEADER"]  # Always report a leader problem.
     checks = [check for check in plan.checks if check not in superseded]
     if reconciled_hosts:
-        names = ", ".join(map(view.name_at, sorted(reconciled_hosts)))
-        why = "an earlier change is incomplete, and would conflict with this plan if it is still running"
-        todo = (
-            "make sure that no other change is in progress, and that members without a pod still have their "
-            "database files"
-        )
-        reconcilable = [
-            check for check in checks if check.hosts and targets.issuperset(check.hosts) and check.id != "NODE"
-        ]
-        checks = [replace(check, verdict=WARN) if check in reconcilable else check for check in checks]
-        checks.append(
-            Check(MENDED, WARN, f"the plan also reconciles {names}", why, todo, hosts=tuple(sorted(reconciled_hosts)))
-        )
-    if plan.new is not None:  # A joining server must use the same protocol (TCP or TLS) as the members.
-        checks += tls.tls_switched.detect(view)
-        checks += check_leader_lookup(view, (plan.new.address,))
-        if (node := view.node(plan.new.node)) and any(
-            isinstance(step, ClearFiles) and step.node == node.name for step in plan.steps
-        ):
-            checks += check_readable(view, files or {}, node)
-    checks += [] if deletes_node else check_reserved_label(view, plan)
+        checks = _allow_reconciliation(view, checks, targets, reconciled_hosts)
+    if plan.new is not None:
+        checks += _check_joining_node(view, plan, plan.new, files)
+    if not deletes_node:
+        checks += check_reserved_label(view, plan)
     checks += check_readiness_after_kick(view, plan.steps)
     checks += stale_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
@@ -87,6 +71,33 @@ def validate_plan(
         if checked.refusals
         else replace(checked, checks=(*checked.checks, *check_quorum_forecast(plan.forecast(view))))
     )
+
+
+def _allow_reconciliation(
+    view: ClusterView, checks: list[Check], targets: set[str], reconciled_hosts: frozenset[str]
+) -> list[Check]:
+    """Return ``checks`` and a MENDED warning. Checks that concern only hosts in ``targets`` become warnings."""
+    names = ", ".join(map(view.name_at, sorted(reconciled_hosts)))
+    why = "an earlier change is incomplete, and would conflict with this plan if it is still running"
+    todo = (
+        "make sure that no other change is in progress, and that members without a pod still have their database files"
+    )
+    reconcilable = [check for check in checks if check.hosts and targets.issuperset(check.hosts) and check.id != "NODE"]
+    checks = [replace(check, verdict=WARN) if check in reconcilable else check for check in checks]
+    checks.append(
+        Check(MENDED, WARN, f"the plan also reconciles {names}", why, todo, hosts=tuple(sorted(reconciled_hosts)))
+    )
+    return checks
+
+
+def _check_joining_node(view: ClusterView, plan: Plan, new: Target, files: Files | None) -> list[Check]:
+    """Check that the servers on ``new`` can join, and that the files which the plan clears there are readable."""
+    # A joining server must use the same protocol (TCP or TLS) as the members.
+    checks = [*tls.tls_switched.detect(view), *check_leader_lookup(view, (new.address,))]
+    node = view.node(new.node)
+    if node and any(isinstance(step, ClearFiles) and step.node == node.name for step in plan.steps):
+        checks += check_readable(view, files or {}, node)
+    return checks
 
 
 def check_reserved_label(view: ClusterView, plan: Plan) -> list[Check]:

@@ -41,34 +41,37 @@ def detect_standalone_database(view: ClusterView, files: Files) -> Iterator[Chec
             continue
         if not view.node_ips and pods_are_listed(view):
             yield _empty_node_ips_finding(view, database, unclustered)
-            continue
-        names = ", ".join(report.node for report in unclustered)
-        if not view.knows(Fact.LABEL) and [pod.ready for pod in view.pods_of(CENTRAL) if pod.active] == [True]:
-            # The only server is healthy and the input lacks the Deployment, so this may be a single-replica
-            # installation.
-            yield Observation(
-                f"{database} is not clustered, and its only server, on {names}, is Ready",
-                "this is normal in single-replica mode (OVN_CENTRAL_MODE=single); otherwise a recovery is incomplete",
-                "add the Deployment to the input, so that ovnswap can determine the mode",
-                (f"kubectl get deployment {CENTRAL} {kubectl.kubectl_with_namespace(view)} -o yaml",),
-                databases=(database.value,),
-                forbids_all=True,
-            )
-            continue
-        file = f"{kubectl.DIRECTORY_IN_POD}/{database.file}"
-        yield Observation(
-            f"{database} is not running as a clustered database on {names}",
-            "a standalone database has no replicas and no members to change",
-            "back up the file and check whether it is standalone; in a recovery, "
-            "the first node in NODE_IPS bootstraps a cluster from its standalone file when its pod starts",
-            tuple(
-                kubectl.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
-                for report in unclustered
-            ),
-            tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
+        else:
+            yield _standalone_finding(view, database, unclustered)
+
+
+def _standalone_finding(view: ClusterView, database: Database, unclustered: Sequence[Report]) -> Check:
+    """Return the finding for servers that are not clustered, or ask for the Deployment if that may be intended."""
+    names = ", ".join(report.node for report in unclustered)
+    if not view.knows(Fact.LABEL) and [pod.ready for pod in view.pods_of(CENTRAL) if pod.active] == [True]:
+        # The only server is healthy and the input lacks the Deployment, so this may be a single-replica installation.
+        return Observation(
+            f"{database} is not clustered, and its only server, on {names}, is Ready",
+            "this is normal in single-replica mode (OVN_CENTRAL_MODE=single); otherwise a recovery is incomplete",
+            "add the Deployment to the input, so that ovnswap can determine the mode",
+            (f"kubectl get deployment {CENTRAL} {kubectl.kubectl_with_namespace(view)} -o yaml",),
             databases=(database.value,),
             forbids_all=True,
         )
+    file = f"{kubectl.DIRECTORY_IN_POD}/{database.file}"
+    return Observation(
+        f"{database} is not running as a clustered database on {names}",
+        "a standalone database has no replicas and no members to change",
+        "back up the file and check whether it is standalone; in a recovery, "
+        "the first node in NODE_IPS bootstraps a cluster from its standalone file when its pod starts",
+        tuple(
+            kubectl.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
+            for report in unclustered
+        ),
+        tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
+        databases=(database.value,),
+        forbids_all=True,
+    )
 
 
 def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: Sequence[Report]) -> Check:

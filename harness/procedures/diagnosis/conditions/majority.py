@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Pod, Report, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
@@ -17,7 +17,7 @@ from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.conditions.outage import describe_outage, find_outage_cause
+from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
 from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
@@ -80,6 +80,11 @@ def diagnose_leaderless(view: ClusterView, database: Database) -> LeaderlessDiag
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
         others = not pods or any(view.report(database, str(pod.node)) is None for pod in pods)
         return LeaderlessDiagnosis(LeaderlessReason.NOT_ASKED, ()) if joining and others else None
+    return _diagnose_quorum(view, servers)
+
+
+def _diagnose_quorum(view: ClusterView, servers: Sequence[ConfiguredServer]) -> LeaderlessDiagnosis:
+    """Determine whether ``servers``, the members of a database without a known leader, have or can regain quorum."""
     up = sum(server.is_participating for server in servers)
     if up >= quorum_size(servers):
         return LeaderlessDiagnosis(LeaderlessReason.ELECTION, ())
@@ -123,14 +128,7 @@ def detect_permanent_quorum_loss(view: ClusterView, files: Files) -> Iterator[Ch
         servers = {database: configured_servers(view, database) for database in lost}
         left = {database: [member for member in result if member.is_running] for database, result in servers.items()}
         gone = [member for result in servers.values() for member in result if not member.is_running]
-        replaced = {(member.database, member.name) for member in gone if member.replaced}
-        survivors = [
-            (member.name, (member.database, member.name) in replaced) for result in left.values() for member in result
-        ]
-        old, new = (
-            [name for name, is_new in dict.fromkeys(survivors) if is_new is expected] for expected in (False, True)
-        )
-        holders = join_names([*old, *(f"a new server on {name}" for name in new)]) or "none responds"
+        holders = _describe_survivors([member for result in left.values() for member in result], gone)
         names = ", ".join(dict.fromkeys(member.name for member in gone))
         counts = dict.fromkeys(f"{len(left[db])} of {len(servers[db])}" for db in lost)
         which = " and ".join(map(str, lost)) + (" have" if len(lost) > 1 else " has")
@@ -143,6 +141,14 @@ def detect_permanent_quorum_loss(view: ClusterView, files: Files) -> Iterator[Ch
             databases=tuple(database.value for database in lost),
             forbids_all=True,
         )
+
+
+def _describe_survivors(running: Sequence[ConfiguredServer], gone: Sequence[ConfiguredServer]) -> str:
+    """Name the nodes of the ``running`` servers. A server that has replaced one in ``gone`` is described as new."""
+    replaced = {(member.database, member.name) for member in gone if member.replaced}
+    survivors = [(member.name, (member.database, member.name) in replaced) for member in running]
+    old, new = ([name for name, is_new in dict.fromkeys(survivors) if is_new is expected] for expected in (False, True))
+    return join_names([*old, *(f"a new server on {name}" for name in new)]) or "none responds"
 
 
 @condition("majority-away", suppressed_ids=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
@@ -176,12 +182,28 @@ def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Ch
     unresponsive = [database for database in DATABASES if _has_no_response(view, database)]
     if not unresponsive:
         return
-    names = " or ".join(map(str, unresponsive))
     reports = [report for report in view.reports if report.database in unresponsive]
+    cause = find_outage_cause(view, files, unresponsive)
+    seen, todo, commands = _describe_missing_responses(view, unresponsive, reports, cause)
+    yield Observation(
+        seen,
+        "if all servers are down, their files are the only copies of the data, so do not delete them",
+        todo,
+        commands,
+        (*cause.evidence, *(f"{report.database} server on {report.node}: {report.error}" for report in reports))
+        or (seen,),
+        databases=tuple(database.value for database in unresponsive),
+    )
+
+
+def _describe_missing_responses(
+    view: ClusterView, unresponsive: Sequence[Database], reports: Sequence[Report], cause: OutageCause
+) -> tuple[str, str, tuple[str, ...]]:
+    """Return the problem, the suggested fix and its commands for the ``unresponsive`` databases."""
+    names, down = " or ".join(map(str, unresponsive)), describe_outage(unresponsive)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node is not None]
     nodes = list(dict.fromkeys(report.node for report in reports))
     others = [pod.node for pod in pods if pod.node not in nodes]
-    cause, down = find_outage_cause(view, files, unresponsive), describe_outage(unresponsive)
     todo, commands = cause.remediation, cause.commands
     if not pods:
         seen = with_cause(down, f"no {CENTRAL} pod is running on any node")
@@ -197,19 +219,15 @@ def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Ch
             tuple(query_all_statuses(database, view.namespace) for database in unresponsive),
         )
     else:
-        reasons = ", ".join(dict.fromkeys(pod.reason for pod in pods if pod.reason))
         seen = f"no {names} server responds on {join_names(nodes) or 'any node'}"
         seen = seen if others and view.from_input else f"{down}: {seen}"
-        seen += f"; pod status: {reasons}" * bool(reasons)
-    yield Observation(
-        seen,
-        "if all servers are down, their files are the only copies of the data, so do not delete them",
-        todo,
-        commands,
-        (*cause.evidence, *(f"{report.database} server on {report.node}: {report.error}" for report in reports))
-        or (seen,),
-        databases=tuple(database.value for database in unresponsive),
-    )
+        seen = _add_pod_status(seen, pods)
+    return seen, todo, commands
+
+
+def _add_pod_status(problem: str, pods: Sequence[Pod]) -> str:
+    reasons = ", ".join(dict.fromkeys(pod.reason for pod in pods if pod.reason))
+    return f"{problem}; pod status: {reasons}" if reasons else problem
 
 
 def _has_no_response(view: ClusterView, database: Database) -> bool:

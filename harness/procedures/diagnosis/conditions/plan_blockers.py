@@ -16,7 +16,12 @@ from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis.base import Condition, Files, Observation, condition
-from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact, pods_are_listed
+from harness.procedures.diagnosis.servers import (
+    ConfiguredServer,
+    configured_servers,
+    describe_last_contact,
+    pods_are_listed,
+)
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
 
@@ -113,11 +118,16 @@ def detect_unresponsive_member(view: ClusterView, files: Files) -> Iterator[Chec
         reasons = (member.pod.reason for member in servers if member.pod is not None)
         causes = [reason for reason in reasons if has_tag(reason, ProblemKind.CAUSE_IN_LOG)]
         finding = replace(finding, why=f"pod status: {causes[0]}") if causes else finding
-        is_running = find_tag(wait_advice, UnresponsivePod) is not None
-        if servers and not pods_are_listed(view):
-            commands = tuple(kubectl.query_status(view, server.database, server.name) for server in servers)
-            finding = replace(finding, todo="query that server and add the output to the input", commands=commands)
-        elif view.unknown and is_running and any(member.report is None for member in servers):
-            commands = tuple(query_all_statuses(database, view.namespace) for database in DATABASES)
-            finding = replace(finding, todo=request_output(f"; {wait_advice}", several=True), commands=commands)
-        yield finding
+        yield _request_missing_statuses(view, finding, servers)
+
+
+def _request_missing_statuses(view: ClusterView, finding: Check, servers: list[ConfiguredServer]) -> Check:
+    """Return ``finding`` with a request for the status of ``servers`` if the input does not show their state."""
+    if servers and not pods_are_listed(view):
+        commands = tuple(kubectl.query_status(view, server.database, server.name) for server in servers)
+        return replace(finding, todo="query that server and add the output to the input", commands=commands)
+    is_running = find_tag(finding.todo, UnresponsivePod) is not None
+    if view.unknown and is_running and any(member.report is None for member in servers):
+        commands = tuple(query_all_statuses(database, view.namespace) for database in DATABASES)
+        return replace(finding, todo=request_output(f"; {finding.todo}", several=True), commands=commands)
+    return finding
