@@ -106,10 +106,17 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
         todo = f"fix this cause, and do not delete any database files: ovnswap explain {known[-1].finding_id}"
         remedy = replace(remedy, seen=with_cause(check.seen, known[-1].meaning))
         return replace(remedy, todo=todo, commands=()) if is_guess else remedy
+    return _explain_unknown_cause(view, check, remedy, pods, has_messages=bool(messages), is_guess=is_guess)
+
+
+def _explain_unknown_cause(
+    view: ClusterView, check: Check, remedy: Check, pods: Sequence[Pod], *, has_messages: bool, is_guess: bool
+) -> Check:
+    """Return ``remedy`` for ``pods`` without a well-known message. If it is a guess, suggest investigating instead."""
     looping = [pod for pod in pods if pod.restarts >= _MIN_RESTARTS]
     read = {log.node for log in view.logs}
     unread = [pod for pod in looping if pod.node not in read and "" not in read]
-    if messages or (is_guess and len(unread) < len(looping)):
+    if has_messages or (is_guess and len(unread) < len(looping)):
         remedy = replace(remedy, seen=with_cause(check.seen, ""))
         return _advise_investigation(view, remedy, pods) if is_guess else remedy
     if unread and is_guess and view.from_input:

@@ -76,7 +76,7 @@ def validate_plan(
 def _allow_reconciliation(
     view: ClusterView, checks: list[Check], targets: set[str], reconciled_hosts: frozenset[str]
 ) -> list[Check]:
-    """Return ``checks`` and a MENDED warning. Checks that concern only hosts in ``targets`` become warnings."""
+    """Add the ``MENDED`` warning to ``checks``, and turn those that concern only ``targets`` into warnings."""
     names = ", ".join(map(view.name_at, sorted(reconciled_hosts)))
     why = "an earlier change is incomplete, and would conflict with this plan if it is still running"
     todo = (

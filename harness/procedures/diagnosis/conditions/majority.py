@@ -83,7 +83,7 @@ def diagnose_leaderless(view: ClusterView, database: Database) -> LeaderlessDiag
     return _diagnose_quorum(view, servers)
 
 
-def _diagnose_quorum(view: ClusterView, servers: Sequence[ConfiguredServer]) -> LeaderlessDiagnosis:
+def _diagnose_quorum(view: ClusterView, servers: tuple[ConfiguredServer, ...]) -> LeaderlessDiagnosis:
     """Determine whether ``servers``, the members of a database without a known leader, have or can regain quorum."""
     up = sum(server.is_participating for server in servers)
     if up >= quorum_size(servers):

@@ -88,42 +88,12 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    # A new node may have joined one cluster for nb and another for sb. The node that the advice names as the source of
-    # the running data must not be in a second cluster for either database.
-    foreign_nodes = {
-        name for db in DATABASES for name, server in view.statuses(db) if health.is_foreign(view, db, server)
-    }
-    whole = (name for name in (*others, *dict(view.statuses(databases[0]))) if name not in {node, *foreign_nodes})
-    kept = keep_leader_options(view, next(whole, others[0]), node)
-    keep, take = f"ovnswap plan recover {kept}", recover_from(node)
     saved = [kubectl.save_file(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
-    first = "Back up its copy first. " if saved else ""
-    todo = f"do not change the files on {node}. {first}To rebuild the databases from that copy: {take}. "
-    todo += f"To discard the rows on {node} and keep the data on {other}: {keep}"
-    # If the leader is the only member and the copy also lists it, the leader has lost its disk and bootstrapped an
-    # empty cluster. Do not recommend keeping that cluster.
-    has_lost_disk = any(
-        len(leader.servers) == 1 and host_of(leader.address) in dict(copy.members).values()
-        for copy in copies
-        for leader in [leaders[copy.database][1]]
-    )
-    if is_serving(view) and not has_lost_disk:
-        todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
-        todo += f"To replace the running cluster's data with the copy on {node}: {take}"
-    why = f"the leader may have lost its disk, so clearing the files on {node} could destroy the only copy"
+    keep = _build_keep_command(view, node, others, databases[0])
     led = [(copy, leaders[copy.database][1]) for copy in copies]
     foreign = [copy for copy, leading in led if copy.cluster_id != leading.cluster_id]
-    alone = all(
-        len(copy.members) == 1 and (len(leading.servers) > 1 or copy.index < leading.log_end) for copy, leading in led
-    )
-    if alone or all(copy in foreign and len(copy.members) < len(leading.servers) for copy, leading in led):
-        todo = f"stop the cluster on {node} and save its rows in a file: {keep}. "
-        todo += f"To keep the data on {node} instead of the data on {other}: {take}"
-        why = f"{node} has bootstrapped a second cluster" if alone else f"{node} is in a second cluster, bootstrapped"
-        why += " from an empty disk, and clients can write to both clusters"
-    uninspected = (
-        [name for name in others if (listing := files.get(name)) is None or listing.names is None] if foreign else []
-    )
+    why, todo = _advise_on_last_copy(view, node, other, led, keep, has_backup_commands=bool(saved))
+    uninspected = _find_uninspected_nodes(files, others) if foreign else []
     if uninspected:
         old = foreign[0].cluster_id[:ID_DIGITS]
         todo += (
@@ -145,6 +115,64 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
         tuple(database.value for database in databases),
         forbids_all=True,
     )
+
+
+def _find_uninspected_nodes(files: Files, nodes: list[str]) -> list[str]:
+    """Return the ``nodes`` whose database directory has not been listed."""
+    return [name for name in nodes if (listing := files.get(name)) is None or listing.names is None]
+
+
+def _build_keep_command(view: ClusterView, node: str, leader_nodes: list[str], database: Database) -> str:
+    """Return the command that keeps the running cluster's data and discards the copy on ``node``."""
+    # A new node may have joined one cluster for nb and another for sb. The node that the advice names as the source of
+    # the running data must not be in a second cluster for either database.
+    foreign_nodes = {
+        name for db in DATABASES for name, server in view.statuses(db) if health.is_foreign(view, db, server)
+    }
+    whole = (name for name in (*leader_nodes, *dict(view.statuses(database))) if name not in {node, *foreign_nodes})
+    return f"ovnswap plan recover {keep_leader_options(view, next(whole, leader_nodes[0]), node)}"
+
+
+def _advise_on_last_copy(
+    view: ClusterView,
+    node: str,
+    other: str,
+    led: list[tuple[DatabaseCopy, MemberStatus]],
+    keep: str,
+    *,
+    has_backup_commands: bool,
+) -> tuple[str, str]:
+    """Return the reason and the suggested fix for a LAST-COPY finding.
+
+    ``led`` pairs each copy on ``node`` with the status of its database's leader. ``other`` names the leaders' nodes,
+    and ``keep`` is the command that keeps their data.
+    """
+    take = recover_from(node)
+    alone = all(
+        len(copy.members) == 1 and (len(leading.servers) > 1 or copy.index < leading.log_end) for copy, leading in led
+    )
+    if alone or all(
+        copy.cluster_id != leading.cluster_id and len(copy.members) < len(leading.servers) for copy, leading in led
+    ):
+        todo = f"stop the cluster on {node} and save its rows in a file: {keep}. "
+        todo += f"To keep the data on {node} instead of the data on {other}: {take}"
+        why = f"{node} has bootstrapped a second cluster" if alone else f"{node} is in a second cluster, bootstrapped"
+        why += " from an empty disk, and clients can write to both clusters"
+        return why, todo
+    why = f"the leader may have lost its disk, so clearing the files on {node} could destroy the only copy"
+    # If the leader is the only member and the copy also lists it, the leader has lost its disk and bootstrapped an
+    # empty cluster. Do not recommend keeping that cluster.
+    has_lost_disk = any(
+        len(leading.servers) == 1 and host_of(leading.address) in dict(copy.members).values() for copy, leading in led
+    )
+    if is_serving(view) and not has_lost_disk:
+        todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
+        todo += f"To replace the running cluster's data with the copy on {node}: {take}"
+        return why, todo
+    first = "Back up its copy first. " if has_backup_commands else ""
+    todo = f"do not change the files on {node}. {first}To rebuild the databases from that copy: {take}. "
+    todo += f"To discard the rows on {node} and keep the data on {other}: {keep}"
+    return why, todo
 
 
 @condition("second-cluster", suppressed_ids=_SECOND_CLUSTER_SYMPTOMS)
@@ -191,30 +219,8 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database, file
     hosts = health.member_hosts(view, database)
     inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
     outside = [node.name for node in outsiders.missing_members(view, database)]
-    tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
     authority = health.authoritative_status(view, database)
-    reachable = [node.name for node in outsiders.find_possible_holders(view, database, files) if node.ready]
-    down = [node.name for node in view.nodes if node.name in outside and not node.ready]
-    first = (reachable or outside)[0]
-    verb = "repair" if any(view.name_at(host) == first for host in view.node_ips) else "readdress"
-    todo = f"do not delete any database files: ovnswap apply {verb} {word(first)} {COMPARES_FILES}"
-    running = [name for name in (*inside, *outside) if name not in down]
-    placed = [name for name in running if view.central_pod(name) or not pods_are_listed(view)]
-    commands = tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
-    todo += ". To check manually, compare the cluster IDs of the files" * bool(commands)
-    pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
-    if commands and any(pod.ready for pod in pods):
-        todo = "do not delete any database files, and add the output of these commands to the input"
-        commands = tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
-    # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
-    # Keeping the responding cluster discards every other copy, so offer that only if no reachable node may have one.
-    if down and not reachable:
-        keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
-        todo = (
-            f"do not delete any database files, and start {join_names(down)}; if that is not possible: "
-            f"ovnswap plan {keep}"
-        )
-        commands = ()
+    todo, commands = _advise_on_possible_second_cluster(view, database, files, inside, outside)
     return Observation(
         f"the responding {database} cluster may be a new one without your data: it consists of {join_names(inside)}, "
         f"while ovn-central on {join_names(outside)} runs outside it and may have the data",
@@ -227,6 +233,45 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database, file
         databases=(database.value,),
         forbids_all=True,
     )
+
+
+def _advise_on_possible_second_cluster(
+    view: ClusterView, database: Database, files: Files, inside: list[str], outside: list[str]
+) -> tuple[str, tuple[str, ...]]:
+    """Return the suggested fix and its commands. ``inside`` and ``outside`` split the nodes by cluster membership."""
+    reachable = [node.name for node in outsiders.find_possible_holders(view, database, files) if node.ready]
+    down = [node.name for node in view.nodes if node.name in outside and not node.ready]
+    # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
+    # Keeping the responding cluster discards every other copy, so offer that only if no reachable node may have one.
+    if down and not reachable:
+        keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
+        todo = (
+            f"do not delete any database files, and start {join_names(down)}; if that is not possible: "
+            f"ovnswap plan {keep}"
+        )
+        return todo, ()
+    running = [name for name in (*inside, *outside) if name not in down]
+    commands = _build_cluster_id_commands(view, database, running)
+    pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
+    if commands and any(pod.ready for pod in pods):
+        todo = "do not delete any database files, and add the output of these commands to the input"
+        return todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
+    todo = _suggest_file_comparison(view, (reachable or outside)[0])
+    if commands:
+        todo += ". To check manually, compare the cluster IDs of the files"
+    return todo, commands
+
+
+def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: list[str]) -> tuple[str, ...]:
+    """Return the commands that print the cluster ID of the files on ``nodes``, if the view is incomplete."""
+    tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
+    placed = [name for name in nodes if view.central_pod(name) or not pods_are_listed(view)]
+    return tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
+
+
+def _suggest_file_comparison(view: ClusterView, node: str) -> str:
+    verb = "repair" if any(view.name_at(host) == node for host in view.node_ips) else "readdress"
+    return f"do not delete any database files: ovnswap apply {verb} {word(node)} {COMPARES_FILES}"
 
 
 @condition("kicked-server", suppressed_ids=("HALFWAY", "PODS", "DRIFT", "label"))

@@ -70,6 +70,17 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
         return OutageCause(description, evidence=_quote_logs(unlisted))
     if (damage := _find_damage(view, files)).description:
         return damage
+    unread = _find_nodes_with_unread_logs(view)
+    if view.from_input and unread and len(databases) == len(DATABASES):
+        commands = tuple(kubectl.log(view, node) for node in unread)
+        return OutageCause(
+            remediation=request_output(", to find the cause", several=len(unread) > 1), commands=commands
+        )
+    return OutageCause()
+
+
+def _find_nodes_with_unread_logs(view: ClusterView) -> list[str]:
+    """Return the Ready nodes whose pod is failing and whose log has not been read."""
     read = {log.node for log in view.logs}
     failing = [
         str(pod.node)
@@ -77,13 +88,7 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
         if pod.active and not pod.ready and (pod.restarts or pod.reason)
         if (node := view.node(pod.node or "")) is not None and node.ready
     ]
-    unread = [node for node in failing if node not in read and "" not in read]
-    if view.from_input and unread and len(databases) == len(DATABASES):
-        commands = tuple(kubectl.log(view, node) for node in unread)
-        return OutageCause(
-            remediation=request_output(", to find the cause", several=len(unread) > 1), commands=commands
-        )
-    return OutageCause()
+    return [node for node in failing if node not in read and "" not in read]
 
 
 def _find_damage(view: ClusterView, files: Files) -> OutageCause:
