@@ -49,6 +49,7 @@ from harness.procedures.steps.projection import (
     projected_time,
     with_central_pods,
 )
+from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
 
@@ -294,6 +295,18 @@ class KeepPodForLast(Step):
         return Impact(forecast.worst_restart() if restarts_pods else forecast, forecast)
 
 
+def _check_node_label(view: ClusterView, node: str, *, listed: bool, member: bool, labelled: bool) -> Problem | None:
+    """Return a problem if the label on ``node`` contradicts both NODE_IPS and the Raft membership."""
+    key = view.label[0]
+    if listed and member and not labelled and not is_reserved(key):
+        return _describe_lost_label(view, node)
+    if labelled and not listed and not member and not is_reserved(key):
+        seen = f"{node} has the label {key}, but is not a member"
+        todo = f"kubectl label node {word(node)} {word(f'{key}-')}, then rerun this command"
+        return Problem(seen, "a member's pod could be scheduled there and fail to start", todo, fatal=True)
+    return None
+
+
 def _describe_lost_label(view: ClusterView, node: str) -> Problem:
     """Return the problem of a member without the label. It is not fatal if the platform may restore the label."""
     key, value = view.label
@@ -520,28 +533,26 @@ class RollNextPod(Step):
 
     def _check_placement(self, view: ClusterView) -> Problem | None:
         """Return a problem if a member's new pod would not be created, or could not be scheduled or started."""
-        key, central, rerun = view.label[0], view.workload(CENTRAL), "then rerun this command"
         pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
         taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
         for node in view.nodes:
             listed, labelled, member = node.address in view.node_ips, node in placed, node.address in members
             if node.name in taken or self.leaver == node.address or self.last == node.name:
                 continue
-            if listed and member and not labelled and not is_reserved(key):
-                return _describe_lost_label(view, node.name)
-            if labelled and not listed and not member and not is_reserved(key):
-                seen = f"{node.name} has the label {key}, but is not a member"
-                todo = f"kubectl label node {word(node.name)} {word(f'{key}-')}, {rerun}"
-                return Problem(seen, "a member's pod could be scheduled there and fail to start", todo, fatal=True)
-            full = central is not None and len(pods) >= central.replicas
-            if listed and member and node.ready and full and all(pod.node not in (None, node.name) for pod in pods):
-                seen = (
-                    f"{CENTRAL} has too few replicas to run a pod on {node.name}: "
-                    f"{gitops.describe_external_change(central)}"
-                )
-                todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, {rerun}"
-                return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
+            if problem := _check_node_label(view, node.name, listed=listed, member=member, labelled=labelled):
+                return problem
+            if listed and member and node.ready and (problem := self._check_replica_count(view, node.name, pods)):
+                return problem
         return None
+
+    def _check_replica_count(self, view: ClusterView, node: str, pods: list[Pod]) -> Problem | None:
+        """Return a problem if the active ``pods`` use all replicas and none of them can run on the member ``node``."""
+        central = view.workload(CENTRAL)
+        if central is None or len(pods) < central.replicas or any(pod.node in (None, node) for pod in pods):
+            return None
+        seen = f"{CENTRAL} has too few replicas to run a pod on {node}: {gitops.describe_external_change(central)}"
+        todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, then rerun this command"
+        return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
 
     def _is_kept_pod_lost(self, view: ClusterView) -> bool:
         """Return whether the old node's pod was deleted too early, so that the new pod has no node to run on."""
@@ -633,6 +644,19 @@ class RollNextPod(Step):
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
         if len(pods) < workload.replicas:
             return "a deleted pod has not been replaced yet"
+        unready, has_departed = self._find_unready_pods(workload, pods)
+        if unready:
+            restarts = unready[0].restarts
+            detail = f" ({count_noun(restarts, 'restart')})" if restarts else ""
+            return f"pod {unready[0].name} is not Ready{detail}"
+        if missing := [str(db) for db in DATABASES if self.newcomer and not health.is_voter(view, db, self.newcomer)]:
+            return f"{self.newcomer} is not a caught-up voter in {' and '.join(missing)}"
+        if problems := health.all_problems(view, ignore=(self.leaver,) if has_departed else ()):
+            return problems[0]
+        return KeepTogether(*self.apart).pending(view) if self.apart else None
+
+    def _find_unready_pods(self, workload: Workload, pods: list[Pod]) -> tuple[list[Pod], bool]:
+        """Return the updated ``pods`` that still have to become Ready, and whether the old node's pod has departed."""
         updated = [pod for pod in pods if rollout_order.is_updated(pod, workload)]
         unready = [pod for pod in updated if not pod.ready]
         # The replacement for the old node's pod is expected to stay unready. It remains Pending, or fails to start on a
@@ -645,15 +669,7 @@ class RollNextPod(Step):
             and (unplaced := next((pod for pod in unready if pod.node is None or pod in excluded), None)) is not None
         ):
             unready.remove(unplaced)
-        if unready:
-            restarts = unready[0].restarts
-            detail = f" ({restarts} restart{'s' * (restarts != 1)})" if restarts else ""
-            return f"pod {unready[0].name} is not Ready{detail}"
-        if missing := [str(db) for db in DATABASES if self.newcomer and not health.is_voter(view, db, self.newcomer)]:
-            return f"{self.newcomer} is not a caught-up voter in {' and '.join(missing)}"
-        if problems := health.all_problems(view, ignore=(self.leaver,) if has_departed else ()):
-            return problems[0]
-        return KeepTogether(*self.apart).pending(view) if self.apart else None
+        return unready, has_departed
 
     def tend(self, executor: Executor, view: ClusterView) -> None:
         """Fail if a member's pod cannot be placed, and keep both leaders reachable from one pod.
