@@ -235,17 +235,22 @@ class KickPrecondition(Invariant):
             leader_list = ", ".join(f"{node} in term {status.term}" for node, status in leaders)
             problems.append(f"there are several leaders: {leader_list}" if leaders else "there is no leader")
         else:
-            leader = leaders[0][1]
-            if leader.change_pending:
-                problems.append("another membership change is pending")
-            # The leader's commit index. Another server must have stored the entries up to this index.
-            committed = leader.log_end - 1 - leader.uncommitted
-            kicked_ids = {entry.sid4 for entry in leader.entry_at(host)}
-            others = [entry for entry in leader.servers if entry.sid4 not in kicked_ids]
-            if not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others):
-                problems.append("no other live server has all committed entries")
+            problems += self._check_leader(leaders[0][1], host)
         for problem in problems:
             self.report_violation(f"{database}: unsafe kick of {host}: {problem}", database)
+
+    def _check_leader(self, leader: MemberStatus, host: str) -> list[str]:
+        """Return the reasons why ``leader`` must not kick the server at ``host`` now."""
+        problems = []
+        if leader.change_pending:
+            problems.append("another membership change is pending")
+        # The leader's commit index. Another server must have stored the entries up to this index.
+        committed = leader.log_end - 1 - leader.uncommitted
+        kicked_ids = {entry.sid4 for entry in leader.entry_at(host)}
+        others = [entry for entry in leader.servers if entry.sid4 not in kicked_ids]
+        if not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others):
+            problems.append("no other live server has all committed entries")
+        return problems
 
 
 class KickConfirmed(Invariant):
@@ -431,16 +436,10 @@ class NewMemberVotes(Invariant):
     def on_act(self, act: OperatorAction) -> None:
         self.on_look(act.view)
         if not act.is_own:
-            affected = (
-                DATABASES
-                if act.what in RESTARTING_ACTIONS
-                else (act.database,)
-                if act.what in LEADERSHIP_ACTIONS
-                else ()
-            )
-            self._last_interference.update({database: act.at for database in affected if database is not None})
+            self._record_interference(act)
+            return
         new_address = self.context.comes
-        if act.what != "kick" or not act.is_own or not new_address or act.database is None or kicks_stale_member(act):
+        if act.what != "kick" or not new_address or act.database is None or kicks_stale_member(act):
             return
         others = (health.member_hosts(act.view, database) for database in DATABASES if database is not act.database)
         if act.database in self._voted and any(hosts and kicked_host(act) not in hosts for hosts in others):
@@ -457,6 +456,14 @@ class NewMemberVotes(Invariant):
             self.report_violation(
                 f"{act.database}: kick sent before the new member {new_address} became a voter", act.database
             )
+
+    def _record_interference(self, act: OperatorAction) -> None:
+        """Record the time at which another actor restarted servers or changed the leader."""
+        if act.what in RESTARTING_ACTIONS:
+            for database in DATABASES:
+                self._last_interference[database] = act.at
+        elif act.what in LEADERSHIP_ACTIONS and act.database is not None:
+            self._last_interference[act.database] = act.at
 
     def on_ending(self, ending: Ending) -> None:
         if ending.how != "done" or not ending.comes:
@@ -534,8 +541,12 @@ class AddressAgreement(Invariant):
     grade = Grade.ORDER
 
     def at_end(self, end: EndState) -> Iterable[str]:
-        problems = []
         expected = sorted(end.expected)
+        return [*self._check_address_lists(end, expected), *self._check_placement(end, expected)]
+
+    def _check_address_lists(self, end: EndState, expected: list[str]) -> list[str]:
+        """Check NODE_IPS and OVN_DB_IPS in each workload and in its running pods."""
+        problems = []
         expected_text = ",".join(expected)
         reachable = {node.name for node in end.view.nodes if node.ready}
         for workload in end.view.workloads:
@@ -551,6 +562,12 @@ class AddressAgreement(Invariant):
             elif outdated:
                 text = f"{workload.ref} has pods with outdated {variable} ({len(outdated)}, including {outdated[0]})"
                 problems.append(tag(text, SetBy("delete_pods", workload.app)))
+        return problems
+
+    def _check_placement(self, end: EndState, expected: list[str]) -> list[str]:
+        """Check the labeled nodes, the Ready ovn-central pods and the replica count."""
+        problems = []
+        expected_text = ",".join(expected)
         labelled = sorted(node.address for node in end.view.labelled())
         if labelled != expected:
             text = f"the labeled nodes are {','.join(labelled)}, expected {expected_text}"

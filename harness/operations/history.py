@@ -104,13 +104,16 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
-    record, option = with_inferred_address(record, view), procedure_option(record.procedure)
+    return _describe_stopped_change(with_inferred_address(record, view), view, executor)
+
+
+def _describe_stopped_change(
+    record: RunRecord, view: ClusterView, executor: KubernetesExecutor
+) -> IncompleteChange | None:
+    """Return how to resume or roll back the run ``record``, or None if it has no work left."""
+    option = procedure_option(record.procedure)
     try:
-        # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead,
-        # which has the same preflight checks.
-        plan = (build_reference_plan if option else build_plan)(PlanRequest.from_record(record), view, executor.files)
-        timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
-        can_resume = not plan.refusals and not any(step.pending(view) for step in timed_out)
+        can_resume = _can_plan_continue(record, view, executor)
     except NothingToDo:  # The change has since been completed manually.
         return None
     except OvnswapError:
@@ -127,6 +130,16 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     return IncompleteChange(
         f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
     )
+
+
+def _can_plan_continue(record: RunRecord, view: ClusterView, executor: KubernetesExecutor) -> bool:
+    """Return whether a new plan for ``record`` passes its checks, and would not time out at the same step."""
+    # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead, which
+    # has the same preflight checks.
+    build = build_reference_plan if procedure_option(record.procedure) else build_plan
+    plan = build(PlanRequest.from_record(record), view, executor.files)
+    timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
+    return not plan.refusals and not any(step.pending(view) for step in timed_out)
 
 
 def last_unfinished_run(work: LockedCluster) -> RunRecord:
@@ -211,26 +224,33 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
     start_event, after = events[starts[-1]], events[starts[-1] + 1 :]
     defaults = {"run_id": path.parent.name, "journal": str(path), "began": start_event.get("time", "")}
     values = {**defaults, **untold, **start_event}
-    # Journals of the first release do not name the operation, so infer it from the steps that label or unlabel a node.
     if "verb" not in start_event:
-        recorded_steps = [
-            event["step"] for event in after if event["event"] == "step" and isinstance(event.get("step"), dict)
-        ]
-        old = next((str(step["node"]) for step in recorded_steps if step.get("step") == "Unlabel"), "")
-        new = next((str(step["node"]) for step in recorded_steps if step.get("step") == "Label"), "")
-        if old and new:
-            values |= {"verb": "replace", "node": old, "spare": new}
-        elif old or new:
-            values |= {"verb": "remove" if old else "add", "node": old or new}
+        values |= _infer_operation(after)
     try:
         record = run_record.from_dict(values)
     except (TypeError, ValueError):
         return None
+    return run_record.from_dict({**record.as_dict(), **_read_progress(start_event, after)})
+
+
+def _infer_operation(events: Sequence[Event]) -> dict[str, str]:
+    """Infer the operation and its nodes from the label steps, because the first release did not record them."""
+    steps = [event["step"] for event in events if event["event"] == "step" and isinstance(event.get("step"), dict)]
+    old = next((str(step["node"]) for step in steps if step.get("step") == "Unlabel"), "")
+    new = next((str(step["node"]) for step in steps if step.get("step") == "Label"), "")
+    if old and new:
+        return {"verb": "replace", "node": old, "spare": new}
+    if old or new:
+        return {"verb": "remove" if old else "add", "node": old or new}
+    return {}
+
+
+def _read_progress(start_event: Event, after: Sequence[Event]) -> dict[str, str]:
+    """Return the record fields that describe how far the run got, from the events ``after`` its start."""
     steps = [event for event in after if str(event["event"]).startswith("step")]
     ends = [event for event in after if event["event"] in ("finished", "stopped", "interrupted")]
     state = DONE if ends and ends[-1]["event"] == "finished" else STOPPED if ends else RUNNING
     message = str(ends[-1].get("seen", "")) if ends else ""
     last_step = f"{steps[-1].get('number')}/{start_event.get('steps', '?')}" if steps else ""
     last = after[-1] if after else start_event
-    changes = {"state": state, "step": last_step, "ended": str(last.get("time", "")), "said": message}
-    return run_record.from_dict({**record.as_dict(), **changes})
+    return {"state": state, "step": last_step, "ended": str(last.get("time", "")), "said": message}

@@ -194,14 +194,7 @@ class RunControl:
         self.number = number
         self._safe_points = self._safe_points or self.plan.find_safe_points(view)
         if self.conditions.finding:
-            target_addresses = [target.address for target in (self.plan.old, self.plan.new) if target is not None]
-            findings = {
-                f"{finding.check.id}: {finding.check.seen}" for finding in blocking_findings(view, target_addresses)
-            }
-            new = sorted(findings - self._known_findings) if self._known_findings is not None else []
-            self._known_findings = (self._known_findings or frozenset()) | findings
-            if new:
-                self.request_stop(f"new blocking finding: {new[0]}")
+            self._stop_on_new_finding(view)
         if self.custom_stop_condition is not None:
             return self.custom_stop_condition(view)
         is_safe_point = self._safe_points[number - 1] and all(
@@ -216,6 +209,17 @@ class RunControl:
             if self._confirm_step is None or not self._confirm_step(question):
                 self.request_stop("the step was not confirmed")
         return self.reason if is_safe_point else ""
+
+    def _stop_on_new_finding(self, view: ClusterView) -> None:
+        """Request a stop if ``view`` has a blocking finding that no earlier step has seen."""
+        target_addresses = [target.address for target in (self.plan.old, self.plan.new) if target is not None]
+        findings = {
+            f"{finding.check.id}: {finding.check.seen}" for finding in blocking_findings(view, target_addresses)
+        }
+        new = sorted(findings - self._known_findings) if self._known_findings is not None else []
+        self._known_findings = (self._known_findings or frozenset()) | findings
+        if new:
+            self.request_stop(f"new blocking finding: {new[0]}")
 
 
 def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[None]:

@@ -97,11 +97,16 @@ class Controls:
             return ""
         if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
             return ""  # Destroying the last copy of a database always counts against the procedure.
-        planned, context = case.hits[0], summary.moments[0]
-        fault = fault_catalogue.get_fault(planned.trouble)
-        if fault.hands is not None:
+        if fault_catalogue.get_fault(case.hits[0].trouble).hands is not None:
             reason = self._explain_operator_fault(summary)
             return "" if reason and self.has_unexplained_quorum_loss(summary) else reason
+        return self._explain_node_fault(summary)
+
+    def _explain_node_fault(self, summary: RunSummary) -> str:
+        """Return why the procedure cannot prevent the failure that a fault on a node caused, or ""."""
+        case = summary.case
+        planned, context = case.hits[0], summary.moments[0]
+        fault = fault_catalogue.get_fault(planned.trouble)
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
         if (
@@ -118,6 +123,12 @@ class Controls:
             ):
                 return f"{planned.trouble} causes the same failure in the broken cluster without a recovery"
             return ""
+        return self._explain_member_fault(summary, loses_data_in_recovery)
+
+    def _explain_member_fault(self, summary: RunSummary, loses_data_in_recovery: bool) -> str:
+        """Return which control run fails in the same way as this run with a fault on a member, or "" if none does."""
+        case = summary.case
+        planned, context = case.hits[0], summary.moments[0]
         size = comparable_size(case, context)
         # A stale-disk fault restores the files from before the procedure. On the new node, or after a recovery, those
         # files do not belong to the current cluster. The fault is then equivalent to wiping the disk.

@@ -133,18 +133,23 @@ def _matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     if not members or len(members) > MAX_SIMULATED_MEMBERS:
         return None
     timers = {status.election_timer for database in DATABASES for _, status in view.statuses(database)}
-    versions = view.versions
-    kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
-    ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
     spec = ClusterSpec(
         members=len(members),
         spares=len(new_targets),
-        versions=Versions(kubernetes, versions.kube_ovn or EXAMPLE_VERSIONS.kube_ovn, ovs),
+        versions=_select_versions(view),
         election_timer_ms=max(timers, default=5000),
         nodes=tuple(nodes),
         down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
     )
     return with_installation(spec, view)
+
+
+def _select_versions(view: ClusterView) -> Versions:
+    """Return the cluster's versions, and those of the example cluster where they are unknown."""
+    versions = view.versions
+    kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
+    ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
+    return Versions(kubernetes, versions.kube_ovn or EXAMPLE_VERSIONS.kube_ovn, ovs)
 
 
 def format_clock(seconds: float) -> str:

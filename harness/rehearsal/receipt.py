@@ -226,11 +226,19 @@ def load(text: str, source: str) -> Receipt:
         raise BadInput(
             f"{source} is an invalid receipt: the list of faults is missing or malformed", todo=REHEARSE_AGAIN
         )
-    coverage = data.get("coverage")
-    counts = [coverage.get(name) for name in ("cellsTried", "cells")] if isinstance(coverage, dict) else []
-    tried, cells = counts if all(isinstance(count, int) for count in counts) and counts else (0, 0)
-    extent = coverage_extent(tried or 0, cells or 0, partial or "")
+    tried, cells = _read_cell_counts(data.get("coverage"))
+    extent = coverage_extent(tried, cells, partial or "")
     return Receipt(digest, str(verdict), partial or "", tuple(faults), extent, source, data)
+
+
+def _read_cell_counts(coverage: object) -> tuple[int, int]:
+    """Return the numbers of tried cells and of all cells, or zeros if ``coverage`` is missing or malformed."""
+    if not isinstance(coverage, dict):
+        return 0, 0
+    tried, cells = coverage.get("cellsTried"), coverage.get("cells")
+    if isinstance(tried, int) and isinstance(cells, int):
+        return tried, cells
+    return 0, 0
 
 
 def describe_coverage(receipt: Receipt) -> str:

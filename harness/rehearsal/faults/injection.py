@@ -475,12 +475,7 @@ class FaultInjector(ExecutorWrapper):
         match operator_fault:
             case OperatorFault.PAUSES:
                 injected.changed = True
-                # Advance time for this operator while concurrent operators keep running.
-                until = self._lab.now() + OPERATOR_PAUSE_SECONDS
-                while self._second_operators and self._lab.now() < until:
-                    self._lab.sleep(1.0)
-                    self._run_other_actors()
-                self._lab.sleep(max(0.0, until - self._lab.now()))
+                self._pause_operator()
             case OperatorFault.LOST_ANSWER | OperatorFault.LOST_EXEC:
                 self._lost_response_fault = injected
                 self._methods_losing_response = (
@@ -518,6 +513,14 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied
+
+    def _pause_operator(self) -> None:
+        """Advance time for this operator while concurrent operators keep running."""
+        until = self._lab.now() + OPERATOR_PAUSE_SECONDS
+        while self._second_operators and self._lab.now() < until:
+            self._lab.sleep(1.0)
+            self._run_other_actors()
+        self._lab.sleep(max(0.0, until - self._lab.now()))
 
     def _delete_old_node(self, injected: InjectedFault) -> None:
         """Power the old node off and delete its Node object. Healing does not bring the machine back."""
