@@ -3,14 +3,18 @@
 An executor observes the cluster, changes it (one method per operator action) and waits. Its clock counts *cluster
 seconds*, which are virtual in ``sim``, scaled in ``ovsdb`` and real in the other backends. Time advances only in
 ``wait`` and ``sleep``, and planned faults are injected during those calls.
+
+The protocols from :class:`FileChecks` to :class:`LabResources` declare optional methods. An executor may implement any
+subset of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import warnings
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
     from harness.cluster.recording import RecordedMessage
 
 T = TypeVar("T")
+_P = ParamSpec("_P")
 
 
 class Capability(Enum):
@@ -209,7 +214,7 @@ def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
 
     Executors provide this through an optional ``previous_log`` method. The reply fails if the log is not available.
     """
-    read: Callable[[str, int], Reply] | None = getattr(executor, "previous_log", None)
+    read = _find_method(executor, EventLog.previous_log)
     return read(pod, lines) if read is not None else Reply(1, "this backend does not provide logs")
 
 
@@ -285,14 +290,88 @@ class LabExecutor(Executor, Protocol):
         """Return the test client's rows that the server on ``node`` serves now, or None if it does not respond."""
 
 
+class FileChecks(Protocol):
+    """Optional methods that check a database file without changing it."""
+
+    def file_damage(self, database: Database, node: str) -> str | None:
+        """Return why a server could not start from its file, "" if the file is intact, or None if it is unverified."""
+
+    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
+        """Check that :meth:`Executor.found_cluster` can keep every row of the file."""
+
+
+class FileContents(Protocol):
+    """Optional methods of a lab that read the test client's rows from database files."""
+
+    def copies(self, database: Database) -> Iterable[frozenset[str]]:
+        """Return the rows of every file of ``database`` on every machine, including renamed files."""
+
+    def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:
+        """Return the rows in each file of the Raft ``clusters`` that was renamed instead of deleted."""
+
+
+class EventLog(Protocol):
+    """Optional methods that report what containers did."""
+
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        """Return the last ``lines`` lines that the previous ovn-central container of ``pod`` logged."""
+
+    def told(self) -> Sequence[tuple[float, str]]:
+        """Return (time, description) for each action of a container that a cluster view does not show."""
+
+
+class InitialFaults(Protocol):
+    """Optional methods of a lab that prepare a broken cluster before a procedure starts."""
+
+    def readdress(self, node: str, address: str) -> None:
+        """Restart ``node`` with a different address."""
+
+    def retry_write(self, node: str) -> None:
+        """Leave an overwritten insert and its retry in the nb file of ``node``."""
+
+
+class LabResources(Protocol):
+    """Optional methods of a lab that creates files or processes."""
+
+    def where(self) -> Path:
+        """Return the directory that contains the lab's files."""
+
+    def leftovers(self) -> Sequence[str]:
+        """Describe the processes and files that remain after :meth:`Executor.close`."""
+
+
+def _find_method(executor: object, method: Callable[Concatenate[Any, _P], T]) -> Callable[_P, T] | None:
+    """Return the executor's implementation of the protocol method ``method``, or None if it has none.
+
+    ``isinstance`` is not suitable. Since Python 3.12, it ignores methods that a wrapper forwards with ``__getattr__``.
+    """
+    implementation: Callable[_P, T] | None = getattr(executor, method.__name__, None)
+    return implementation
+
+
+def _list_leftovers(executor: Executor) -> list[str]:
+    """Describe the processes and files that the closed ``executor`` failed to remove."""
+    leftovers = _find_method(executor, LabResources.leftovers)
+    return [] if leftovers is None else [str(leftover) for leftover in leftovers()]
+
+
+def _check_file(executor: Executor, database: Database, node: str) -> str | None:
+    """Call :meth:`FileChecks.file_damage`. If the executor lacks it, issue a warning and return None (unverified)."""
+    check = _find_method(executor, FileChecks.file_damage)
+    if check is None:
+        problem = f"the {database} file on {node} is not verified ({type(executor).__name__} has no file_damage method)"
+        warnings.warn(f"{problem} -> implement harness.executor.FileChecks", RuntimeWarning, stacklevel=2)
+        return None
+    return check(database, node)
+
+
 def file_damage(executor: Executor, database: Database, node: str) -> str:
     """Check the file of ``database`` on ``node`` now, and return the reason why a server could not start from it.
 
-    Executors provide this through an optional ``file_damage`` method. The result is "" if no damage was found. That
-    includes a check that could not finish, which does not block a change (see the finding ``file-not-verified``).
+    The result "" means that no damage was found, not that the file is intact. The check may not have finished, which
+    does not block a change (see the finding ``file-not-verified``). An executor without the check causes a warning.
     """
-    check: Callable[[Database, str], str] | None = getattr(executor, "file_damage", None)
-    return check(database, node) if check is not None else ""
+    return _check_file(executor, database, node) or ""
 
 
 def check_conversion(executor: Executor, database: Database, node: str, source: str = "") -> Reply:
@@ -301,5 +380,5 @@ def check_conversion(executor: Executor, database: Database, node: str, source: 
     Executors provide this through an optional ``check_conversion`` method, which all built-in backends have. Executors
     that were written for an earlier release lack it. They can still run a recovery, and the reply reports the omission.
     """
-    check: Callable[[Database, str, str], Reply] | None = getattr(executor, "check_conversion", None)
+    check = _find_method(executor, FileChecks.check_conversion)
     return check(database, node, source) if check is not None else Reply(0, "skipped: this backend has no such check")

@@ -9,7 +9,8 @@ from dataclasses import replace
 from harness.cluster import DATABASES, ClusterView, Node
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
-from harness.executor import Executor, WaitTimeout, file_damage
+from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.executor import Executor, WaitTimeout, _check_file
 from harness.procedures._stop_checks import check_stop, is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
 from harness.util.phrases import join_names
@@ -67,11 +68,16 @@ def check_stop_once(executor: Executor, names: Sequence[str], verify_files: File
 
 
 def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
-    reports = []
+    """Check the file of every responding server, and return ``view`` with the damaged and the unverified files."""
+    reports, symptoms = [], list(view.symptoms)
     for report in view.reports:
-        damage = file_damage(executor, report.database, report.node) if report.status is not None else ""
+        database, node = report.database, report.node
+        damage = _check_file(executor, database, node) if report.status is not None else ""
+        if damage is None:
+            cause = f"the {executor.name} backend could not check it"
+            symptoms.append(Symptom(SymptomKind.UNVERIFIED_FILE, node, cause, node, database.value))
         reports.append(with_file_damage(report, damage) if damage else report)
-    return replace(view, reports=tuple(reports))
+    return replace(view, reports=tuple(reports), symptoms=tuple(symptoms))
 
 
 def request_transfers(executor: Executor, nodes: Sequence[Node]) -> bool:

@@ -16,8 +16,8 @@ from harness.executor import (
     NodeCommands,
     Reply,
     Timing,
+    _check_file,
     check_conversion,
-    file_damage,
     previous_log,
 )
 
@@ -108,8 +108,8 @@ class ExecutorWrapper:
     def previous_log(self, pod: str, lines: int) -> Reply:
         return previous_log(self.inner, pod, lines)
 
-    def file_damage(self, database: Database, node: str) -> str:
-        return file_damage(self.inner, database, node)
+    def file_damage(self, database: Database, node: str) -> str | None:
+        return _check_file(self.inner, database, node)
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
         return check_conversion(self.inner, database, node, source)

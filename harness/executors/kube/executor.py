@@ -180,10 +180,12 @@ class KubernetesExecutor(ClusterExecutor):
         """
         return self._file_verifier.verify(view)
 
-    def file_damage(self, database: Database, node: str) -> str:
-        """Check one file again, ignoring earlier results. See :func:`harness.executor.file_damage`."""
+    def file_damage(self, database: Database, node: str) -> str | None:
+        """Check one file again, ignoring earlier results. See :class:`harness.executor.FileChecks`."""
         problem = self._check_file(node, database)
-        return problem.error if problem is not None and problem.state is FileState.DAMAGED else ""
+        if problem is None:
+            return ""
+        return problem.error if problem.state is FileState.DAMAGED else None
 
     def _check_file(self, node: str, database: Database) -> FileProblem | None:
         return self.directories.check_file(node, list(self._list_pods(fields=f"spec.nodeName={node}")), database.file)

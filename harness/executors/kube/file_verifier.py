@@ -6,16 +6,13 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Database
-from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, reports_damage, with_file_damage
+from harness.cluster.file_check import _NO_RECORDS, MAX_CHECK_ATTEMPTS, reports_damage, with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
 CHECK_FILE_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + 'ovsdb-tool check-cluster "$1/$2"\n'
-
-_NO_RECORDS = "all logs are empty"
-"""The error that ``check-cluster`` prints for a file with a snapshot but no log entries. Such a file is valid."""
 
 
 def check_file(name: str, run: Callable[[], ExecResult]) -> FileProblem | None:

@@ -26,7 +26,7 @@ from harness.cluster._quorum import QuorumReader
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
-from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, reports_damage
+from harness.cluster.file_check import _NO_RECORDS, MAX_CHECK_ATTEMPTS, reports_damage
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
@@ -490,12 +490,14 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         term, address = max(leaders, default=(0, ""))
         return address, term
 
-    def file_damage(self, database: Database, node: str) -> str:
+    def file_damage(self, database: Database, node: str) -> str | None:
         path = self.machines.require_machine(node).database_path(database)
         for _ in range(MAX_CHECK_ATTEMPTS):
             reply = self._run("ovsdb-tool", "check-cluster", str(path))
-            if reply.ok or not reports_damage(reply.text):
+            if reply.ok or _NO_RECORDS in reply.text:
                 return ""
+            if not reports_damage(reply.text):
+                return None
         return reply.text.removeprefix("ovsdb-tool: ")
 
     def check_files(self, database: Database) -> Reply | None:
