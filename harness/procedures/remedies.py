@@ -17,6 +17,7 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
+from harness.procedures._remedy import Remedy
 from harness.procedures.advice_tags import (
     COMPARES_FILES,
     Advice,
@@ -35,7 +36,7 @@ from harness.procedures.recover_damaged import EMPTY_SB
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 from harness.util.phrases import join_names
 from harness.util.quoting import word
-from harness.util.tagged_text import find_tag, has_tag, keep_tags, tag
+from harness.util.tagged_text import find_tag, has_tag, keep_tags
 
 PLAN_DESCRIPTIONS = {
     "repair": "rebuild its databases from the other members",
@@ -57,6 +58,8 @@ NAMED_PLAN_DESCRIPTIONS = {
 
 RECONCILE_ADVICE = "update NODE_IPS, the node labels and the replica count to match the Raft members"
 WAIT_ADVICE = "wait a minute, then check again"
+_OPTION_VARIANTS = ((False, False), (False, True), (True, False), (True, True))
+"""The values of (``accept_stall``, ``mend``) with which a candidate plan is tried, in order."""
 CHECKS_WITHOUT_REMEDY = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
 """The IDs of preflight checks whose advice is normally not passed on as a fix, because no plan has verified it."""
 
@@ -115,10 +118,46 @@ def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileI
     return replace(plan, checks=tuple(checks))
 
 
-def _prefix_advice(prefix: str, advice: str) -> str:
-    """Return ``prefix`` followed by ``advice``. Of the advice's tags, only ``ONLY_WITH_ACCESS`` is kept."""
-    combined = prefix + advice
-    return tag(combined, Advice.ONLY_WITH_ACCESS) if has_tag(advice, Advice.ONLY_WITH_ACCESS) else combined
+def _drop_unverified_advice(refusal: Check) -> Check:
+    """Return ``refusal`` without its advice if no plan has verified that advice."""
+    has_remedy = find_tag(refusal.todo, NeedsAccess) is not None or has_tag(refusal.todo, Advice.WAIT)
+    if refusal.id in CHECKS_WITHOUT_REMEDY and not has_remedy:
+        return replace(refusal, todo="", commands=())
+    return refusal
+
+
+def _advise_on_error(request: PlanRequest, error: OvnswapError) -> Remedy | None:
+    """Return the fix for the ``error`` that prevented planning ``request``, or None if the request does not apply."""
+    if has_tag(error.todo, Advice.CHOOSE_COPY):  # Only the operator can choose the authoritative copy.
+        return Remedy(f"{PLAN_DESCRIPTIONS[request.verb]} (ovnswap plan {request.quoted_arguments}): {error.todo}")
+    if (needs_access := find_tag(error.todo, NeedsAccess)) is not None:
+        return Remedy(f"{error.seen}: {needs_access.recommendation}", needs_access=True)
+    if request.gone or has_tag(error.todo, Advice.NO_COPY):
+        return Remedy(f"{error.seen}: {error.todo}")
+    if (inline := find_tag(error.todo, InlineCommand)) is not None:
+        return Remedy(inline.request, (inline.command,))
+    return None
+
+
+def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str]]:
+    """Return the names of the nodes that have begun to leave or join since the DaemonSets were last updated."""
+    daemonset_values = (
+        workload.env.get("OVN_DB_IPS", "") for workload in view.workloads if workload.kind == "DaemonSet"
+    )
+    before = {host for listed in daemonset_values for host in split_list(listed)}
+    if not before:
+        return [], []
+    # NODE_IPS counts as evidence only if it has gained an address, because a plan changes it first only when it
+    # adds a node. If it has only lost addresses, assume that it was edited manually.
+    current = [
+        {*view.node_ips} if {*view.node_ips} - before else before,
+        {node.address for node in view.labelled()},
+    ]
+    current += [{*health.member_hosts(view, database)} for database in DATABASES]
+    old, new = (
+        [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*current), set.union(*current) - before)
+    )
+    return old, new
 
 
 class RemedyFinder:
@@ -142,30 +181,41 @@ class RemedyFinder:
         """Return ``check`` with a suggested fix. Keep its own advice if that already describes a manual fix."""
         if not needs_remedy(check):
             return check
-        return explain_failure(self._original_view, check, self._suggest_fix(check))
+        return explain_failure(self._original_view, check, self._suggest_fix(check).apply_to(check))
 
-    def _suggest_fix(self, check: Check) -> Check:
+    def _suggest_fix(self, check: Check) -> Remedy:
         remedy = self._find_remedy(check, set())
-        if not remedy.todo and self._has_unfinished_run:  # Revert the run's changes only if no other remedy exists.
-            remedy = replace(
-                remedy,
-                todo=RECONCILE_ADVICE if (commands := node_lists.reconcile_commands(self._view, ())) else "",
-                commands=commands,
-            )
-        elif self._has_unfinished_run and has_tag(remedy.todo, Advice.ONLY_START_NODES):
-            other = RemedyFinder(self._original_view, self._read_files)._suggest_fix(check)
-            # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
-            # commands are shown if ovnswap resume is refused.
-            remedy = remedy if other.commands else other
-        if remedy.todo and not (self._view.unknown and has_tag(remedy.todo, Advice.ONLY_WITH_ACCESS)):
-            return replace(check, todo=remedy.todo, commands=remedy.commands)
+        if self._has_unfinished_run:
+            remedy = self._adapt_to_unfinished_run(check, remedy)
+        if remedy.text and not (self._view.unknown and remedy.needs_access):
+            return remedy
+        commands = self._list_inspection_commands(check)
+        follow_up = ""
+        if commands:
+            condition = "without cluster access" if remedy.text else "if the problem persists"
+            follow_up = f"; {condition}, find out why the pods are not running"
+        if remedy.text:
+            return Remedy(remedy.text + follow_up, commands)
+        return Remedy(WAIT_ADVICE + follow_up, commands, Advice.WAIT)
+
+    def _adapt_to_unfinished_run(self, check: Check, remedy: Remedy) -> Remedy:
+        """Return a better fix than ``remedy`` if protecting the unfinished run's changes left no useful one."""
+        if not remedy.text:  # Revert the run's changes only if no other remedy exists.
+            commands = node_lists.reconcile_commands(self._view, ())
+            return Remedy(RECONCILE_ADVICE if commands else "", commands)
+        if remedy.kind is not Advice.ONLY_START_NODES:
+            return remedy
+        # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
+        # commands are shown if ovnswap resume is refused.
+        other = RemedyFinder(self._original_view, self._read_files)._suggest_fix(check)
+        return remedy if other.commands else other
+
+    def _list_inspection_commands(self, check: Check) -> tuple[str, ...]:
+        """Return the commands that show why the pods of ``check`` fail, except for logs that are in the input."""
         pods = {node.name: self._view.central_pod(node.name) for node in self._find_nodes(check)}
         read = {log.node for log in self._view.logs if self._view.from_input}
         failing = (name for name, pod in pods.items() if (pod is None or not pod.ready) and name not in read)
-        log_commands = tuple(dict.fromkeys(advice_commands.inspect_pod(self._view, name) for name in failing))
-        then = "; without cluster access" if remedy.todo else "; if the problem persists"
-        todo = (remedy.todo or WAIT_ADVICE) + f"{then}, find out why the pods are not running" * bool(log_commands)
-        return replace(check, todo=todo if remedy.todo else tag(todo, Advice.WAIT), commands=log_commands)
+        return tuple(dict.fromkeys(advice_commands.inspect_pod(self._view, name) for name in failing))
 
     def _find_nodes(self, check: Check) -> list[Node]:
         """Return the nodes that ``check`` names, or by default all members and all listed or labeled nodes."""
@@ -173,8 +223,8 @@ class RemedyFinder:
         hosts = check.hosts or (*self._view.node_ips, *sorted(health.all_member_hosts(self._view)), *labelled)
         return [node for host in dict.fromkeys(hosts) if (node := self._view.node_at(host)) is not None]
 
-    def _find_remedy(self, check: Check, tried: set[PlanRequest]) -> Check:
-        """Return ``check`` with a suggested fix, or with an empty ``todo`` if none is found.
+    def _find_remedy(self, check: Check, tried: set[PlanRequest]) -> Remedy:
+        """Return a fix for ``check``. Its text is empty if none is found.
 
         The fix reconciles the Kubernetes configuration, starts nodes, or runs a plan that passes its checks. ``tried``
         collects the plans that were already considered, so that the search ends.
@@ -182,60 +232,66 @@ class RemedyFinder:
         if check.id == "LAST-COPY":
             return self._advise_on_last_copy(check)
         pod = find_tag(check.todo, UnresponsivePod)
-        if pod is not None and (plan_remedy := self._find_allowed_plan(replace(check, todo=""), tried)).todo:
-            return replace(plan_remedy, todo=_prefix_advice(f"{pod.preamble} ", plan_remedy.todo))
+        if pod is not None and (plan_remedy := self._find_allowed_plan(replace(check, todo=""), tried)).text:
+            return plan_remedy.with_prefix(f"{pod.preamble} ")
         if check.todo and check.id != "PODS":
-            return check
-        if (
-            not (tried or self._has_unfinished_run)
-            and node_lists.is_rollout_controlled(self._view)
-            and (remaining := self.find_remaining_change())
-        ):
-            paused = (
-                "the rollout was paused by an ovnswap run. Check whether that run is still active. If not, finish "
-                "the change"
-            )
-            return replace(check, todo=f"{paused}: ovnswap plan {remaining.quoted_arguments}", commands=())
-        nodes = self._find_nodes(check)
-        # If all affected nodes are down, no configuration change can start their pods.
-        dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)
-        if not dead and (
-            commands := node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
-        ):
-            for name in (
-                node_lists.members_at_risk_of_duplication(self._view)
-                if any("NODE_IPS" in line for line in commands)
-                else ()
-            ):
-                if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
-                    return replace(
-                        check, todo=f"add the node again: ovnswap plan {addition.quoted_arguments}", commands=()
-                    )
-            return replace(check, todo=f"{RECONCILE_ADVICE}{self._suggest_completion(check)}", commands=commands)
+            return Remedy.from_check(check)
+        if not tried and (remedy := self._finish_paused_change()):
+            return remedy
+        if remedy := self._reconcile_configuration(check):
+            return remedy
         # Every plan is refused while the input is incomplete, so ask for the missing input first.
         if incomplete := stale_input.partly_told.detect(self._view):
-            return replace(check, todo=incomplete[0].todo, commands=incomplete[0].commands)
-        if (manual := self._unblock_rollout(check) or check).todo:
+            return Remedy.from_check(incomplete[0])
+        if (manual := self._unblock_rollout(check) or Remedy.from_check(check)).text:
             return manual
-        address_advice = "" if tried else self._suggest_old_addresses()
-        remedy, down = self._find_allowed_plan(check, tried), [node.name for node in nodes if not node.ready]
-        if address_advice and not down:
-            return replace(
-                remedy,
-                todo=_prefix_advice(f"{address_advice}; if that is not possible, ", remedy.todo)
-                if remedy.todo
-                else address_advice,
-            )
-        if not down or has_tag(remedy.todo, Advice.START_NODES_OR_ELSE):
-            return self._offer_old_address(check, remedy) if check.id == "address-changed" and not down else remedy
-        start = f"start {join_names(down)} again"
-        if not remedy.todo or has_tag(remedy.todo, Advice.ONLY_START_NODES):
-            return replace(remedy, todo=tag(start, Advice.ONLY_START_NODES))
-        if_gone = f"{start}; if {'it is' if len(down) == 1 else 'they are'} permanently lost, "
-        return replace(remedy, todo=tag(_prefix_advice(if_gone, remedy.todo), Advice.START_NODES_OR_ELSE))
+        return self._restore_nodes_or_run_plan(check, tried)
 
-    def _unblock_rollout(self, check: Check) -> Check | None:
-        """Return ``check`` with commands that replace its pod if a stalled rollout keeps it outdated, or else None."""
+    def _finish_paused_change(self) -> Remedy | None:
+        """Return the fix for a rollout that an ovnswap run paused without leaving a run record, or None."""
+        if self._has_unfinished_run or not node_lists.is_rollout_controlled(self._view):
+            return None
+        remaining = self.find_remaining_change()
+        if remaining is None:
+            return None
+        return Remedy(
+            "the rollout was paused by an ovnswap run. Check whether that run is still active. If not, finish "
+            f"the change: ovnswap plan {remaining.quoted_arguments}"
+        )
+
+    def _reconcile_configuration(self, check: Check) -> Remedy | None:
+        """Return the fix that makes NODE_IPS, the labels and the replicas match Raft, or None if that does not help."""
+        nodes = self._find_nodes(check)
+        if check.hosts and nodes and not any(node.ready for node in nodes):
+            return None  # No configuration change can start the pods of nodes that are down.
+        commands = node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
+        if not commands:
+            return None
+        if any("NODE_IPS" in line for line in commands):
+            for name in node_lists.members_at_risk_of_duplication(self._view):
+                if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
+                    return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
+        return Remedy(f"{RECONCILE_ADVICE}{self._suggest_completion(check)}", commands)
+
+    def _restore_nodes_or_run_plan(self, check: Check, tried: set[PlanRequest]) -> Remedy:
+        """Suggest starting the nodes or restoring their addresses if that applies, and a plan as the alternative."""
+        address_advice = "" if tried else self._suggest_old_addresses()
+        remedy = self._find_allowed_plan(check, tried)
+        down = [node.name for node in self._find_nodes(check) if not node.ready]
+        if not down:
+            if address_advice:
+                return remedy.as_alternative_to(address_advice, "if that is not possible")
+            return self._offer_old_address(check, remedy) if check.id == "address-changed" else remedy
+        if remedy.kind is Advice.START_NODES_OR_ELSE:
+            return remedy
+        start = f"start {join_names(down)} again"
+        if not remedy.text or remedy.kind is Advice.ONLY_START_NODES:
+            return Remedy(start, remedy.commands, Advice.ONLY_START_NODES)
+        if_gone = f"{start}; if {'it is' if len(down) == 1 else 'they are'} permanently lost, "
+        return remedy.with_prefix(if_gone, Advice.START_NODES_OR_ELSE)
+
+    def _unblock_rollout(self, check: Check) -> Remedy | None:
+        """Return the fix that replaces the pod of ``check`` if a stalled rollout keeps it outdated, or else None."""
         stalled = [] if self._has_unfinished_run else node_lists.find_stalled_pods(self._view)
         pod = next((pod for pod in stalled if pod.address in check.hosts), None)
         if pod is None:
@@ -244,9 +300,9 @@ class RemedyFinder:
             f"replace the pod on {pod.node}, which cannot start with its outdated NODE_IPS, by briefly raising "
             "maxUnavailable (the rollout is stalled while a node is down)"
         )
-        return replace(check, todo=todo, commands=node_lists.unblock_rollout_commands(self._view, stalled))
+        return Remedy(todo, node_lists.unblock_rollout_commands(self._view, stalled))
 
-    def _advise_on_last_copy(self, check: Check) -> Check:
+    def _advise_on_last_copy(self, check: Check) -> Remedy:
         """Correct the advice of a LAST-COPY finding if unreachable members may have a better copy.
 
         The ``recover`` command that the finding suggests would then be refused, so replace it with the advice of that
@@ -256,8 +312,8 @@ class RemedyFinder:
             plan = self._build_plan(PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, node.name))
             if isinstance(plan, Plan) and plan.refusals and plan.refusals[0].id == "AWAY":
                 parts = re.split(rf"{re.escape(recover_from(node.name))}(?![\w/-]|\.\w)", check.todo)
-                return replace(check, todo=plan.refusals[0].todo.join(parts))
-        return check
+                return Remedy(plan.refusals[0].todo.join(parts), check.commands)
+        return Remedy.from_check(check)
 
     def _suggest_completion(self, check: Check) -> str:
         """Suggest the plan that completes the change, in case the operator edited the configuration on purpose."""
@@ -284,7 +340,7 @@ class RemedyFinder:
             return ""
         return f"restore the previous address{'es' * (len(new) > 1)} of {join_names(new)} ({', '.join(old)})"
 
-    def _offer_old_address(self, check: Check, remedy: Check) -> Check:
+    def _offer_old_address(self, check: Check, remedy: Remedy) -> Remedy:
         """Return ``remedy`` as the alternative to restoring the old address in the address-changed finding ``check``.
 
         A kubelet can pick an address by mistake, such as that of ovn0. Raft must not move to such a network.
@@ -293,10 +349,10 @@ class RemedyFinder:
         restore = (
             f"if {self._view.name_at(new)} should still have {old}, restore that address (the kubelet's --node-ip)"
         )
-        return replace(remedy, todo=_prefix_advice(f"{restore}; otherwise, ", remedy.todo) if remedy.todo else restore)
+        return remedy.as_alternative_to(restore, "otherwise")
 
-    def _find_allowed_plan(self, check: Check, tried: set[PlanRequest]) -> Check:
-        """Return ``check`` with the first candidate plan that passes its preflight checks as the suggested fix.
+    def _find_allowed_plan(self, check: Check, tried: set[PlanRequest]) -> Remedy:
+        """Return the first candidate plan that passes its preflight checks as the fix for ``check``.
 
         If all candidates are refused, suggest a fix for the problem that blocks them.
         """
@@ -306,36 +362,26 @@ class RemedyFinder:
                 continue
             tried.add(request)
             result = self._build_plan(request)
-            if isinstance(result, Plan) and not result.refusals and EMPTY_SB in result.checks:
-                todo = f"create an empty sb, which ovn-northd fills again: ovnswap plan {request.quoted_arguments}"
-                return replace(check, todo=todo, commands=())
-            if isinstance(result, Plan) and not result.refusals:
-                arguments = (
-                    replace(request, spare="SPARE") if request.spare == SPARE.name else request
-                ).quoted_arguments
-                return replace(check, todo=f"{self._describe_plan(request)}: ovnswap plan {arguments}", commands=())
-            if isinstance(result, Plan):
-                first = result.refusals[0]
-                has_remedy = find_tag(first.todo, NeedsAccess) is not None or has_tag(first.todo, Advice.WAIT)
-                lacks_remedy = first.id in CHECKS_WITHOUT_REMEDY and not has_remedy
-                refused.append(replace(first, todo="", commands=()) if lacks_remedy else first)
-            elif has_tag(result.todo, Advice.CHOOSE_COPY):  # Only the operator can choose the authoritative copy.
-                todo = f"{PLAN_DESCRIPTIONS[request.verb]} (ovnswap plan {request.quoted_arguments}): {result.todo}"
-                refused.append(replace(check, todo=todo, commands=()))
-            elif (needs_access := find_tag(result.todo, NeedsAccess)) is not None:
-                todo = tag(f"{result.seen}: {needs_access.recommendation}", Advice.ONLY_WITH_ACCESS)
-                refused.append(replace(check, todo=todo, commands=()))
-            elif request.gone or has_tag(result.todo, Advice.NO_COPY):
-                refused.append(replace(check, todo=f"{result.seen}: {result.todo}", commands=()))
-            elif (inline := find_tag(result.todo, InlineCommand)) is not None:
-                refused.append(replace(check, todo=inline.request, commands=(inline.command,)))
-        best = check
+            if not isinstance(result, Plan):
+                if (remedy := _advise_on_error(request, result)) is not None:
+                    refused.append(remedy.apply_to(check))
+            elif result.refusals:
+                refused.append(_drop_unverified_advice(result.refusals[0]))
+            else:
+                return self._recommend_plan(request, result)
+        best = Remedy.from_check(check)
         for remedy in (self._find_remedy(refusal, tried) for refusal in refused):
-            if remedy.todo and not has_tag(remedy.todo, Advice.ONLY_START_NODES):
+            if remedy.text and remedy.kind is not Advice.ONLY_START_NODES:
                 return remedy
-            best = best if best.todo else remedy
+            best = best if best.text else remedy
         # Search again. The repairs are now in ``tried``, so the candidates include repairs with --reconcile.
-        return self._find_allowed_plan(check, tried) if refused and not best.todo else best
+        return self._find_allowed_plan(check, tried) if refused and not best.text else best
+
+    def _recommend_plan(self, request: PlanRequest, plan: Plan) -> Remedy:
+        if EMPTY_SB in plan.checks:
+            return Remedy(f"create an empty sb, which ovn-northd fills again: ovnswap plan {request.quoted_arguments}")
+        shown = replace(request, spare="SPARE") if request.spare == SPARE.name else request
+        return Remedy(f"{self._describe_plan(request)}: ovnswap plan {shown.quoted_arguments}")
 
     def _describe_plan(self, request: PlanRequest) -> str:
         """Describe the plan for ``request``. Name its node if "it" could also refer to another node that is down."""
@@ -355,30 +401,41 @@ class RemedyFinder:
         view = self._view
         hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
         up = [node for host in hosts if (node := view.node_at(host)) is not None and node.ready]
-        variants = ((False, False), (False, True), (True, False), (True, True))
         gone = [host for host in sorted({*view.node_ips, *health.all_member_hosts(view)}) if view.node_at(host) is None]
         if view.node_ips and {*view.node_ips} <= {*gone} and all(view.leader(db) is None for db in DATABASES):
             # Only a recovery can replace every address, and searching for the order of any other plan takes minutes.
             up, hosts = [], ()
         for node in up:
-            repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, node.name)
-            yield from (replace(repair, accept_stall=stall, mend=repair in tried) for stall in (False, True))
-            for stall, reconcile in variants if node.address not in health.all_member_hosts(view) else ():
-                yield PlanRequest(
-                    ProcedureName.GUARDED, "readdress" if gone else "add", node.name, accept_stall=stall, mend=reconcile
-                )
+            yield from self._list_rejoin_candidates(node, tried, "readdress" if gone else "add")
+        running = {node.address for node in up}
         for host in hosts:
-            if host not in [node.address for node in up] and (host in gone or view.node_at(host) is not None):
-                name = view.name_at(host)
-                for stall, reconcile in variants:
-                    yield PlanRequest(
-                        ProcedureName.GUARDED, PlanVerb.REPLACE, name, self._spare, accept_stall=stall, mend=reconcile
-                    )
-                for stall, reconcile in variants:
-                    yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, mend=reconcile)
-        if any(view.leader(database) is None for database in DATABASES):
+            if host not in running and (host in gone or view.node_at(host) is not None):
+                yield from self._list_removal_candidates(view.name_at(host))
+        yield from self._list_recovery_candidates(gone)
+
+    def _list_rejoin_candidates(self, node: Node, tried: set[PlanRequest], join_verb: str) -> Iterator[PlanRequest]:
+        """Yield the requests that make the running ``node`` a healthy member."""
+        repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, node.name)
+        for stall in (False, True):
+            yield replace(repair, accept_stall=stall, mend=repair in tried)
+        if node.address not in health.all_member_hosts(self._view):
+            for stall, reconcile in _OPTION_VARIANTS:
+                yield PlanRequest(ProcedureName.GUARDED, join_verb, node.name, accept_stall=stall, mend=reconcile)
+
+    def _list_removal_candidates(self, name: str) -> Iterator[PlanRequest]:
+        """Yield the requests that replace or remove the member ``name``, whose node is down or deleted."""
+        for stall, reconcile in _OPTION_VARIANTS:
+            yield PlanRequest(
+                ProcedureName.GUARDED, PlanVerb.REPLACE, name, self._spare, accept_stall=stall, mend=reconcile
+            )
+        for stall, reconcile in _OPTION_VARIANTS:
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, mend=reconcile)
+
+    def _list_recovery_candidates(self, gone: list[str]) -> Iterator[PlanRequest]:
+        """Yield the recoveries if a database has no leader. ``gone`` lists the addresses that no node has."""
+        if any(self._view.leader(database) is None for database in DATABASES):
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, "")
-            down = [node.name for node in candidate_nodes(view) if not node.ready]
+            down = [node.name for node in candidate_nodes(self._view) if not node.ready]
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, "", gone=(*down, *gone))
 
     def find_remaining_change(self) -> PlanRequest | None:
@@ -388,21 +445,8 @@ class RemedyFinder:
         OVN_DB_IPS of the DaemonSets, because plans update that value last.
         """
         view = self._view
-        daemonset_values = (
-            workload.env.get("OVN_DB_IPS", "") for workload in view.workloads if workload.kind == "DaemonSet"
-        )
-        before = {host for listed in daemonset_values for host in split_list(listed)}
-        # NODE_IPS counts as evidence only if it has gained an address, because a plan changes it first only when it
-        # adds a node. If it has only lost addresses, assume that it was edited manually.
-        current = [
-            {*view.node_ips} if {*view.node_ips} - before else before,
-            {node.address for node in view.labelled()},
-        ]
-        current += [{*health.member_hosts(view, database)} for database in DATABASES]
-        old, new = (
-            [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*current), set.union(*current) - before)
-        )
-        if not before or len(old) > 1 or len(new) > 1 or not (old or new):
+        old, new = _infer_departing_and_joining(view)
+        if len(old) > 1 or len(new) > 1 or not (old or new):
             return None
         # A Ready node that is still labeled and listed, and a member of one database, may have been kicked by mistake.
         in_use = {*view.node_ips} & health.all_member_hosts(view)

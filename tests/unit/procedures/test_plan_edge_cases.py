@@ -15,6 +15,7 @@ from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
 from harness.procedures._recovery.questions import ask_for_authoritative_copy
 from harness.procedures._recovery.sources import report_unknown_terms
+from harness.procedures._remedy import Remedy
 from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
@@ -253,5 +254,5 @@ def test_advice_search_tries_all_plan_options_and_keeps_advice_to_start_dead_nod
     finder, check = RemedyFinder(healthy(3).kill(C).view(), no_files), Check("ALIVE", REFUSED, "", hosts=(AT[C],))
     assert len({(item.accept_stall, item.mend) for item in finder._list_candidates(check, set())}) == 4
     with_advice = replace(check, todo=tag(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE))
-    monkeypatch.setattr(finder, "_find_allowed_plan", lambda *_: with_advice)
+    monkeypatch.setattr(finder, "_find_allowed_plan", lambda *_: Remedy.from_check(with_advice))
     assert finder.add_remedy(check) == with_advice

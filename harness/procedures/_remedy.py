@@ -1,0 +1,51 @@
+"""A suggested fix as data. :mod:`harness.procedures.remedies` combines these values, and fills ``Check.todo`` last."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from harness.cluster.preflight import Check
+from harness.procedures.advice_tags import Advice
+from harness.util.tagged_text import has_tag, tag
+
+_KINDS = (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
+
+
+@dataclass(frozen=True)
+class Remedy:
+    """A suggested fix and its commands. ``text`` is empty if no fix was found.
+
+    ``kind`` is ``ONLY_START_NODES`` or ``START_NODES_OR_ELSE`` if the fix is to start the nodes that are down, and
+    ``WAIT`` if it is to check again later.
+    ``needs_access`` means that the fix ends with a command that needs access to the cluster, and has no alternative.
+    """
+
+    text: str
+    commands: tuple[str, ...] = ()
+    kind: Advice | None = None
+    needs_access: bool = False
+
+    @classmethod
+    def from_check(cls, check: Check) -> Remedy:
+        """Return the fix that ``check`` itself suggests."""
+        kind = next((kind for kind in _KINDS if has_tag(check.todo, kind)), None)
+        return cls(check.todo, check.commands, kind, has_tag(check.todo, Advice.ONLY_WITH_ACCESS))
+
+    def with_prefix(self, prefix: str, kind: Advice | None = None) -> Remedy:
+        """Return a fix of the given ``kind`` that consists of ``prefix`` followed by this fix."""
+        return replace(self, text=prefix + self.text, kind=kind)
+
+    def as_alternative_to(self, advice: str, connector: str) -> Remedy:
+        """Return ``advice`` as a fix. If this fix exists, it follows after ``connector``."""
+        if not self.text:
+            return Remedy(advice, self.commands)
+        return self.with_prefix(f"{advice}; {connector}, ")
+
+    def apply_to(self, check: Check) -> Check:
+        """Return ``check`` with this fix as its advice."""
+        todo = self.text
+        if self.kind is not None:
+            todo = tag(todo, self.kind)
+        if self.needs_access:
+            todo = tag(todo, Advice.ONLY_WITH_ACCESS)
+        return replace(check, todo=todo, commands=self.commands)
