@@ -1,6 +1,7 @@
 """Keep the modules and names of earlier releases importable. ``released_names.txt`` lists their current locations.
 
-To move or rename a released name, add it to that file and update all other code to the new name. The line format is:
+Every alias stays, but the table must not grow. Do not rename importable names, and re-export them when you split a
+module (see "Public API" in docs/architecture.md). The line format is:
 
     old.module new.module OLD=:NEW OLD=other.module:NEW !instead OLD OLD
 
