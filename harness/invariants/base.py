@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, ClassVar
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster._quorum import QuorumSample
 from harness.cluster.client_history import History
-from harness.util.tagged_text import keep_tags
+from harness.util.tagged_text import find_tag, keep_tags, tag
 
 if TYPE_CHECKING:
     from harness.invariants.actions import Ending, OperatorAction
@@ -58,18 +58,26 @@ class Violation:
     at: float | None = None
 
     def __str__(self) -> str:
+        """Format the violation. The message has this object as a tag, so that no caller has to parse it."""
         when = f"{self.at:.0f} s: " if self.at is not None else ""
-        return keep_tags(f"{self.invariant}: {when}{self.text}", self.text)
+        return keep_tags(tag(f"{self.invariant}: {when}{self.text}", self), self.text)
 
 
 def find_invariant_id(message: str) -> str | None:
-    """Return the invariant ID of the first formatted :class:`Violation` in ``message``, or None."""
+    """Return the invariant ID of the :class:`Violation` that ``message`` describes, or None.
+
+    Only a message without that tag is parsed, such as one that a caller wrote or read from a file.
+    """
+    if (violation := find_tag(message, Violation)) is not None:
+        return violation.invariant
     match = re.search(r"\b([SPLM]\d+): ", message)
     return match[1] if match else None
 
 
 def find_violation_time(message: str) -> int | None:
-    """Return the time, in seconds, of the first formatted :class:`Violation` in ``message``, or None."""
+    """Return the time, in seconds, of the violation in ``message``, or None. See :func:`find_invariant_id`."""
+    if (violation := find_tag(message, Violation)) is not None:
+        return None if violation.at is None else round(violation.at)
     match = re.search(r"(\d+) s: ", message)
     return int(match[1]) if match else None
 

@@ -23,6 +23,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo
 from harness.executor import EventLog, LabExecutor, WaitTimeout, _find_method
+from harness.invariants import Violation
 from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
@@ -51,7 +52,7 @@ from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
-from harness.util.tagged_text import tag
+from harness.util.tagged_text import find_tag, tag
 
 __all__ = [
     "CONVERGENCE_TIMEOUT",
@@ -138,6 +139,12 @@ class RunSummary:
     def stall_without_backoff(self) -> float:
         """The longest write stall, without :attr:`northd_backoff`. The gate's limit applies to this value."""
         return max(self.stalls) - self.northd_backoff
+
+    @property
+    def violations(self) -> tuple[Violation, ...]:
+        """The property violations among :attr:`reasons`, as data."""
+        found = (find_tag(reason, Violation) for reason in self.reasons)
+        return tuple(violation for violation in found if violation is not None)
 
     @property
     def has_failed(self) -> bool:

@@ -17,7 +17,8 @@ from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
 from harness.cluster.problem_tags import ValueMismatch
-from harness.util.tagged_text import find_tag
+from harness.invariants import Violation
+from harness.util.tagged_text import find_tag, tag
 
 BROKEN_NODES_CHOICE = "core: left broken"
 """The name of the random choice that selects the nodes to leave broken.
@@ -97,7 +98,14 @@ def explain_problems(view: ClusterView, left: Sequence[str], newcomer: str, word
     problem is not explained by a broken node.
     """
     nodes = {problem: _responsible_node(view, left, newcomer, problem) for problem in words}
-    return tuple(f"{nodes[problem]} was left broken: {problem}" for problem in words) if all(nodes.values()) else ()
+    if not all(nodes.values()):
+        return ()
+    reasons = []
+    for problem in words:
+        reason = f"{nodes[problem]} was left broken: {problem}"
+        violation = find_tag(problem, Violation)
+        reasons.append(reason if violation is None else tag(reason, violation))
+    return tuple(reasons)
 
 
 def _responsible_node(view: ClusterView, unhealed: Sequence[str], new_node: str, problem: str) -> str:
