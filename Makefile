@@ -39,7 +39,7 @@ nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (tests/README.md lists all)
 	@ci/check.sh nightly $*
 
-lint: venv ## run ruff, mypy and import-linter
+lint: venv ## run ruff, the complexity limit, mypy and import-linter
 	@ci/check.sh lint
 
 lock: venv ## update ci/constraints.txt after a change of dependencies (UPGRADE=1 moves to the newest versions)

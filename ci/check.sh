@@ -73,6 +73,7 @@ run_on_real_servers() { # run_on_real_servers REPORT TIER MARKERS
 lint() {
   stage "ruff check" python -m ruff check .
   stage "ruff format" python -m ruff format --check .
+  stage "complexity" python -m ci.complexity
   stage "mypy" python -m mypy
   stage "import-linter" python -c 'from importlinter.cli import lint_imports_command as main; main()' --no-logo --no-cache
 }
