@@ -5,7 +5,7 @@ from __future__ import annotations
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import candidate_nodes
-from harness.errors import NothingToDo
+from harness.errors import BadInput, NothingToDo
 from harness.procedures import recover_leftovers, steps
 from harness.procedures._recovery.decisions import (
     CleanUp,
@@ -16,11 +16,15 @@ from harness.procedures._recovery.decisions import (
     RejoiningNode,
     keep_clusters,
 )
-from harness.procedures._recovery.facts import CopiesAhead, RecoveryFacts, is_uninspected
+from harness.procedures._recovery.facts import CopiesAhead, RecoveryFacts, is_host_ready, is_uninspected
 from harness.procedures._recovery.refusals import refuse_unread
+from harness.procedures.advice_tags import InlineCommand, request_output
 from harness.procedures.membership import find_restartable_pods
 from harness.procedures.planning import lookup
 from harness.procedures.recover_errors import explain_uninspected_files
+from harness.procedures.steps.command_lines import query_all_statuses
+from harness.util.phrases import join_names
+from harness.util.tagged_text import tag
 
 
 def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Reconcile | CleanUp | Refuse:
@@ -43,6 +47,7 @@ def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Re
         return Rejoin(selections, target, joins)
     if first is not None and can_finish and _has_remaining_work(view, joins):
         return Reconcile(selections, target or first, first, joins)
+    _require_statuses(facts, joins.nodes)
     return _decide_cleanup(facts)
 
 
@@ -59,13 +64,22 @@ def _is_member_of_both(view: ClusterView, host: str) -> bool:
 def _find_discarded_nodes(facts: RecoveryFacts, ahead: CopiesAhead, *, is_incomplete: bool) -> set[str]:
     """Return the names of the nodes whose copies the operator has chosen to discard.
 
-    During an incomplete membership change, choosing a node of the running cluster also discards all other clusters.
+    An incomplete membership change or a lost member keeps the recovery from finishing. In both cases, choosing a node
+    of the running cluster also discards all other clusters, so that their servers can rejoin first.
     """
     view = facts.view
     discarded = {copy.node for copies in ahead.values() for copy in copies}
-    if is_incomplete and (chosen := view.node(facts.choice.node)) and not _find_foreign_servers(view, chosen, ahead):
+    chosen = view.node(facts.choice.node)
+    if chosen and (is_incomplete or _has_lost_member(facts)) and not _find_foreign_servers(view, chosen, ahead):
         discarded |= {node.name for node in view.nodes if _find_foreign_servers(view, node, ahead)}
     return discarded
+
+
+def _has_lost_member(facts: RecoveryFacts) -> bool:
+    """Check whether a node that the operator declares lost is down, and is still a member of only one database."""
+    view = facts.view
+    members = facts.gone_hosts & health.all_member_hosts(view)
+    return any(not is_host_ready(view, host) and not _is_member_of_both(view, host) for host in members)
 
 
 def _find_joining_nodes(view: ClusterView, waiting: list[str], discarded: set[str], ahead: CopiesAhead) -> list[Node]:
@@ -147,6 +161,23 @@ def _has_remaining_work(view: ClusterView, joins: Joins) -> bool:
     environments = [workload.env for workload in lookup.find_clients(view)]
     environments += [pod.env for pod in find_restartable_pods(view)]
     return any(split_list(env["OVN_DB_IPS"]) != joins.hosts for env in environments if "OVN_DB_IPS" in env)
+
+
+def _require_statuses(facts: RecoveryFacts, nodes: list[Node]) -> None:
+    """Raise :class:`BadInput` if the input does not show which cluster a server on one of ``nodes`` is in."""
+    view = facts.view
+    if not (view.from_input and facts.chosen_copies and _has_lost_member(facts)):
+        return
+    for database in DATABASES:
+        outside = [node for node in nodes if node.address not in health.member_hosts(view, database)]
+        names = [node.name for node in outside if view.central_pod(node.name) and not view.report(database, node.name)]
+        if names:
+            request, command = request_output(), query_all_statuses(database, view.namespace)
+            raise BadInput(
+                f"the input has no {database} status from {join_names(names)}",
+                why="a server that is waiting for the lost cluster must rejoin, and only its status shows that",
+                todo=tag(f"{request}: {command}", InlineCommand(request, command)),
+            )
 
 
 def _decide_cleanup(facts: RecoveryFacts) -> CleanUp | Refuse:
