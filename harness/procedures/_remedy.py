@@ -5,10 +5,37 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import Advice
+from harness.procedures.advice_tags import COMPARES_FILES, Advice
 from harness.util.tagged_text import has_tag, tag
 
 _KINDS = (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
+
+
+@dataclass(frozen=True)
+class FileComparison:
+    """Advice that suggests ``ovnswap apply`` with ``arguments``, only because it compares the files on ``node``."""
+
+    node: str
+    arguments: str
+    before: str = ""
+    after: str = ""
+
+    def format(self) -> str:
+        """Return the advice, with this object as its tag."""
+        return tag(f"{self.before}ovnswap apply {self.arguments} {COMPARES_FILES}{self.after}", self)
+
+
+@dataclass(frozen=True)
+class CopyRecovery:
+    """Advice that suggests ``command`` to rebuild the databases from the copy on a node."""
+
+    before: str
+    command: str
+    after: str = ""
+
+    def format(self) -> str:
+        """Return the advice, with this object as its tag."""
+        return tag(self.before + self.command + self.after, self)
 
 
 @dataclass(frozen=True)

@@ -11,10 +11,7 @@ from enum import Enum, auto
 from harness.util.tagged_text import tag
 
 COMPARES_FILES = "compares the database files first"
-"""The phrase that follows a suggested ``ovnswap apply`` command which inspects a node's database files first.
-
-:mod:`harness.procedures.remedies` searches for this phrase to find and replace that command.
-"""
+"""The phrase that follows a suggested ``ovnswap apply`` command which inspects a node's database files first."""
 
 
 class Advice(Enum):

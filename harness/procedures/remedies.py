@@ -6,20 +6,18 @@ would then refuse, or that leads back to the same problem.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, placement
 from harness.cluster.addresses import split_list
-from harness.cluster.database_copy import candidate_nodes, recover_from
+from harness.cluster.database_copy import candidate_nodes
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
-from harness.procedures._remedy import Remedy
+from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy
 from harness.procedures.advice_tags import (
-    COMPARES_FILES,
     Advice,
     InlineCommand,
     NeedsAccess,
@@ -35,8 +33,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.recover_damaged import EMPTY_SB
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 from harness.util.phrases import join_names
-from harness.util.quoting import word
-from harness.util.tagged_text import find_tag, has_tag, keep_tags
+from harness.util.tagged_text import find_tag, has_tag
 
 PLAN_DESCRIPTIONS = {
     "repair": "rebuild its databases from the other members",
@@ -96,19 +93,7 @@ def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileI
     if not plan.refusals:
         return plan
     finder, reconciling = RemedyFinder(view, look), replace(wanted, mend=True)
-    # Some advice suggests "apply repair" or "apply readdress" only to compare a node's files. Suggest the requested
-    # command instead, because it also compares those files and the other plans may be refused.
-    node_pattern = re.escape(word(wanted.spare or wanted.node))
-    suggestion = re.compile(rf"(?<=ovnswap apply )(?:repair|readdress) {node_pattern}(?= {re.escape(COMPARES_FILES)})")
-    replacement = (
-        (lambda _: wanted.quoted_arguments)
-        if wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR, PlanVerb.READDRESS)
-        else r"\g<0>"
-    )
-    checks = [
-        finder.add_remedy(replace(refusal, todo=keep_tags(suggestion.sub(replacement, refusal.todo), refusal.todo)))
-        for refusal in plan.checks
-    ]
+    checks = [finder.add_remedy(_prefer_requested_command(check, wanted)) for check in plan.checks]
     if not wanted.mend and finder.is_allowed(reconciling):
         index = next(number for number, check in enumerate(checks) if check.verdict == REFUSED)
         offer = (
@@ -116,6 +101,19 @@ def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileI
         )
         checks[index] = replace(checks[index], todo=offer)
     return replace(plan, checks=tuple(checks))
+
+
+def _prefer_requested_command(check: Check, request: PlanRequest) -> Check:
+    """If ``check`` suggests another plan only to compare the files of the requested node, suggest ``request`` instead.
+
+    The requested command also compares those files, and the other plan may be refused.
+    """
+    comparison = find_tag(check.todo, FileComparison)
+    if comparison is None or comparison.node != (request.spare or request.node):
+        return check
+    if request.verb not in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR, PlanVerb.READDRESS):
+        return check
+    return replace(check, todo=replace(comparison, arguments=request.quoted_arguments).format())
 
 
 def _drop_unverified_advice(refusal: Check) -> Check:
@@ -308,11 +306,13 @@ class RemedyFinder:
         The ``recover`` command that the finding suggests would then be refused, so replace it with the advice of that
         refusal. Keep the rest of the finding's advice, because it explains how to keep the running cluster's data.
         """
-        for node in self._find_nodes(check) if check.hosts else ():
+        advice = find_tag(check.todo, CopyRecovery)
+        if advice is None or not check.hosts:
+            return Remedy.from_check(check)
+        for node in self._find_nodes(check):
             plan = self._build_plan(PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, node.name))
             if isinstance(plan, Plan) and plan.refusals and plan.refusals[0].id == "AWAY":
-                parts = re.split(rf"{re.escape(recover_from(node.name))}(?![\w/-]|\.\w)", check.todo)
-                return Remedy(plan.refusals[0].todo.join(parts), check.commands)
+                return Remedy(advice.before + plan.refusals[0].todo + advice.after, check.commands)
         return Remedy.from_check(check)
 
     def _suggest_completion(self, check: Check) -> str:

@@ -21,7 +21,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import REPLICAS
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import diagnosis
-from harness.procedures.advice_tags import COMPARES_FILES
+from harness.procedures._remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import non_members, tls
@@ -486,7 +486,7 @@ def _check_last_copy(view: ClusterView, node: Node, damage: MemberDamage, files:
         return []
     seen = f"the copy of {names} on {node.name} has not been inspected, and the running cluster has only one member"
     why = "that cluster may have been bootstrapped from an empty disk, in which case this copy has the real data"
-    return [Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} {COMPARES_FILES}")]
+    return [Check("LAST-COPY", REFUSED, seen, why, FileComparison(node.name, f"repair {node.name}").format())]
 
 
 def _check_kicks_keep_quorum(view: ClusterView, node: Node, damage: MemberDamage) -> list[Check]:

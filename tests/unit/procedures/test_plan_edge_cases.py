@@ -15,13 +15,14 @@ from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
 from harness.procedures._recovery.questions import ask_for_authoritative_copy
 from harness.procedures._recovery.sources import report_unknown_terms
-from harness.procedures._remedy import Remedy
+from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy
 from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, check_reserved_label
-from harness.procedures.remedies import WAIT_ADVICE, RemedyFinder
+from harness.procedures.remedies import WAIT_ADVICE, RemedyFinder, _prefer_requested_command
 from harness.procedures.repair import plan_kick_only, repair
+from harness.procedures.request import PlanRequest
 from harness.util.tagged_text import tag
 from tests.support.messages import mentions
 from tests.support.views import A, B, C, D, E, healthy
@@ -210,8 +211,16 @@ def test_restore_requires_only_its_own_database_healthy_and_reports_backup_age(l
 
 # -- remedies ----------------------------------------------------------------------------------------------------------
 
-PUT_BACK = f"ovnswap plan recover --copy {A}. Or give it up"
+PUT_BACK = CopyRecovery("", f"ovnswap plan recover --copy {A}", ". Or give it up").format()
 RUNNING_POD_ADVICE = tag("if its pod is running, restart it", UnresponsivePod("if its pod is running,"))
+
+
+@pytest.mark.parametrize(
+    ("verb", "node", "expected"), [("add", A, f"add {A}"), ("add", B, f"repair {A}"), ("remove", A, f"repair {A}")]
+)
+def test_file_comparison_uses_requested_command_if_it_reads_same_files(verb, node, expected):
+    check = Check("LAST-COPY", REFUSED, "", todo=FileComparison(A, f"repair {A}").format())
+    assert f"ovnswap apply {expected} " in _prefer_requested_command(check, PlanRequest("guarded", verb, node)).todo
 
 
 def with_changed_addresses():

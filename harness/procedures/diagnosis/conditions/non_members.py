@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health
 from harness.cluster import status_precedence as statements
@@ -20,8 +21,8 @@ from harness.cluster.database_copy import (
 )
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
+from harness.procedures._remedy import CopyRecovery, FileComparison
 from harness.procedures.advice_tags import (
-    COMPARES_FILES,
     Advice,
     request_output,
 )
@@ -92,18 +93,19 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
     keep = _build_keep_command(view, node, others, databases[0])
     led = [(copy, leaders[copy.database][1]) for copy in copies]
     foreign = [copy for copy, leading in led if copy.cluster_id != leading.cluster_id]
-    why, todo = _advise_on_last_copy(view, node, other, led, keep, has_backup_commands=bool(saved))
+    why, advice = _advise_on_last_copy(view, node, other, led, keep, has_backup_commands=bool(saved))
     uninspected = _find_uninspected_nodes(files, others) if foreign else []
     if uninspected:
         old = foreign[0].cluster_id[:ID_DIGITS]
-        todo += (
+        note = (
             f". If {other} has a *{LAST_COPY}{old}* file, this recovery is already done: "
             "add the output of ls to the input and check the status again"
         )
+        advice = replace(advice, after=advice.after + note)
     return Observation(
         f"{node} may have rows of {names} that are missing from the cluster led by {other}",
         why,
-        todo,
+        advice.format(),
         (*saved, *(kubectl.in_pod(view, name, f"ls {kubectl.DIRECTORY_IN_POD}") for name in uninspected)),
         tuple(
             f"{copy.database}: {describe_copies([copy])}; {name} leads cluster {(status.cluster_id or '')[:4]}, "
@@ -141,7 +143,7 @@ def _advise_on_last_copy(
     keep: str,
     *,
     has_backup_commands: bool,
-) -> tuple[str, str]:
+) -> tuple[str, CopyRecovery]:
     """Return the reason and the suggested fix for a LAST-COPY finding.
 
     ``led`` pairs each copy on ``node`` with the status of its database's leader. ``other`` names the leaders' nodes,
@@ -155,10 +157,10 @@ def _advise_on_last_copy(
         copy.cluster_id != leading.cluster_id and len(copy.members) < len(leading.servers) for copy, leading in led
     ):
         todo = f"stop the cluster on {node} and save its rows in a file: {keep}. "
-        todo += f"To keep the data on {node} instead of the data on {other}: {take}"
+        todo += f"To keep the data on {node} instead of the data on {other}: "
         why = f"{node} has bootstrapped a second cluster" if alone else f"{node} is in a second cluster, bootstrapped"
         why += " from an empty disk, and clients can write to both clusters"
-        return why, todo
+        return why, CopyRecovery(todo, take)
     why = f"the leader may have lost its disk, so clearing the files on {node} could destroy the only copy"
     # If the leader is the only member and the copy also lists it, the leader has lost its disk and bootstrapped an
     # empty cluster. Do not recommend keeping that cluster.
@@ -167,12 +169,11 @@ def _advise_on_last_copy(
     )
     if is_serving(view) and not has_lost_disk:
         todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
-        todo += f"To replace the running cluster's data with the copy on {node}: {take}"
-        return why, todo
+        todo += f"To replace the running cluster's data with the copy on {node}: "
+        return why, CopyRecovery(todo, take)
     first = "Back up its copy first. " if has_backup_commands else ""
-    todo = f"do not change the files on {node}. {first}To rebuild the databases from that copy: {take}. "
-    todo += f"To discard the rows on {node} and keep the data on {other}: {keep}"
-    return why, todo
+    todo = f"do not change the files on {node}. {first}To rebuild the databases from that copy: "
+    return why, CopyRecovery(todo, take, f". To discard the rows on {node} and keep the data on {other}: {keep}")
 
 
 @condition("second-cluster", suppressed_ids=_SECOND_CLUSTER_SYMPTOMS)
@@ -256,10 +257,10 @@ def _advise_on_possible_second_cluster(
     if commands and any(pod.ready for pod in pods):
         todo = "do not delete any database files, and add the output of these commands to the input"
         return todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
-    todo = _suggest_file_comparison(view, (reachable or outside)[0])
+    comparison = _suggest_file_comparison(view, (reachable or outside)[0])
     if commands:
-        todo += ". To check manually, compare the cluster IDs of the files"
-    return todo, commands
+        comparison = replace(comparison, after=". To check manually, compare the cluster IDs of the files")
+    return comparison.format(), commands
 
 
 def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: list[str]) -> tuple[str, ...]:
@@ -269,9 +270,9 @@ def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: lis
     return tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
 
 
-def _suggest_file_comparison(view: ClusterView, node: str) -> str:
+def _suggest_file_comparison(view: ClusterView, node: str) -> FileComparison:
     verb = "repair" if any(view.name_at(host) == node for host in view.node_ips) else "readdress"
-    return f"do not delete any database files: ovnswap apply {verb} {word(node)} {COMPARES_FILES}"
+    return FileComparison(node, f"{verb} {word(node)}", before="do not delete any database files: ")
 
 
 @condition("kicked-server", suppressed_ids=("HALFWAY", "PODS", "DRIFT", "label"))
