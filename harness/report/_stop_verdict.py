@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report.text import format_checklist
+from harness.report.text import format_checklist, go_conditions
 from harness.util.phrases import join_names
 
 
@@ -20,7 +20,8 @@ def format_stop_verdict(
     """
     is_allowed = all(check.verdict != REFUSED for check in checks)
     nodes = join_names(names)
-    verdict = f"GO: {nodes} may stop now" if is_allowed else f"NO-GO: {nodes} must not stop now"
+    go = " ".join(["GO", " and ".join(go_conditions(checks))]).strip()
+    verdict = f"{go}: {nodes} may stop now" if is_allowed else f"NO-GO: {nodes} must not stop now"
     if form != "json":
         return format_checklist(checks, form, complete_commands, verdict)
     return json_data.dump(

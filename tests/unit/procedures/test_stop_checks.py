@@ -11,9 +11,11 @@ import pytest
 from harness import executors
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.preflight import WARN, Check
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures._node_stop import check_live_stop
+from harness.report._stop_verdict import format_stop_verdict
 from tests.support.cli import TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.maintenance.truth import compare
@@ -132,3 +134,8 @@ def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int) -> No
     assert [result for result in results if result.is_allowed and result.harm] == []
     assert sum(result.is_allowed for result in results) >= 15
     assert sum(bool(result.harm) for result in results) >= 15
+
+
+def test_stop_verdict_is_conditional_if_logged_error_has_unknown_age() -> None:
+    assert format_stop_verdict([A], [Check("possible-error", WARN, "a message")], None).startswith("GO if ")
+    assert format_stop_verdict([A], [], None).startswith("GO: ")
