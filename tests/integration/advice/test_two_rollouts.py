@@ -22,7 +22,7 @@ FIRST, SECOND, THIRD, SPARE = ClusterSpec(spares=1).node_names()
 CHANGES = {
     "remove-then-replace": (("remove", FIRST), RollNextPod, 2, ("replace", THIRD, FIRST)),
     "replace-then-remove": (("replace", FIRST, SPARE), ScaleIn, 1, ("remove", SPARE)),
-    "replace-then-replace": (("replace", FIRST, SPARE), ScaleIn, 1, ("replace", THIRD, SPARE)),
+    "replace-then-remove-other": (("replace", FIRST, SPARE), ScaleIn, 1, ("remove", THIRD)),
 }
 """The interrupted request, the type of its last step, how many such steps have run, and the next request."""
 

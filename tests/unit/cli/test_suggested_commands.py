@@ -74,7 +74,7 @@ def test_plan_suggests_commands_with_exact_arguments(
     Path("my cluster.txt").write_text("".join((PAGE / name).read_text() for name in ("pods.txt", "nb.txt", "sb.txt")))
     result = ovnswap("plan", "remove", OLD_NODE, "my cluster.txt", *output)
     commands = [shlex.split(line) for line in result.output.splitlines() if line.startswith("  ovnswap ")]
-    subject = ["my plan.json"] if "my plan.json" in output else ["remove", OLD_NODE]
+    subject = [output[1]] if output[1:] in (("my plan.json",), ("x.sh",)) else ["remove", OLD_NODE]
     expected = [
         ["ovnswap", "rehearse", *subject, "my cluster.txt"],
         ["ovnswap", "apply", *subject, "--backend", "kube", "--context", "NAME"],
