@@ -91,7 +91,10 @@ def test_plan_prints_summary_when_writing_to_file(name: str, next_command: str, 
     arguments = ("plan", "remove", OLD_NODE, *TEXT)
     result = ovnswap(*arguments, "-f", str(tmp_path / name))
     assert result.stdout == ""
-    assert ovnswap(*arguments).stdout.partition("\nwrites: ")[2] in result.stderr
+    # Compare the lines after the write pause, because a script states that of its own commands.
+    summary = ovnswap(*arguments).stdout.partition("\npods: ")[2]
+    assert summary
+    assert summary in result.stderr
     assert "\nSTEPS " in result.stderr
     assert next_command.format(tmp_path / name) in result.stderr
 

@@ -199,7 +199,7 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
         (("--at", "9:during:crash"), ("9:during:crash@NODE",)),
         (("--at", "1:before:reset"), ("the fault had no effect",)),
         (("--backend", "ovsdb"), ("--runs",)),
-        (("--backend", "kind"), ("kind", "lab")),
+        (("--backend", "kind"), ("kind", "--runs")),
         (("--pods", "x"), ("needs a cluster or a lab",)),
         (("--replay-schedule", "tape/0; happy"), ("version 0",)),
         (("--replay-schedule", "tape"), ("'tape'", "tape/1")),

@@ -217,9 +217,10 @@ class ScriptRun:
     @property
     def stall(self) -> tuple[float, str] | None:
         """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
-        databases = () if self.has_injected_fault or self.leaderless_databases or self.failures else DATABASES
+        if self.has_injected_fault or self.leaderless_databases or self.failures:
+            return None
         history = self.judged.history.without_backoff()
-        stalls = [(b - a, a, db) for db in databases for a, b in history.stalls(db, MAX_STALL_SECONDS)]
+        stalls = [(b - a, a, db) for db in DATABASES for a, b in history.stalls(db, MAX_STALL_SECONDS)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
         return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
 

@@ -19,7 +19,7 @@ from harness.errors import OvnswapError
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
-from harness.procedures.steps import Label, Remove, ScaleIn, SetEnv, Step, Unlabel
+from harness.procedures.steps import Backup, Label, Remove, ScaleIn, SetEnv, Step, Unlabel
 from harness.rehearsal.lab_setup import open_lab
 from harness.runner import Progress, Runner
 from tests.support.views import central_pod, healthy
@@ -64,6 +64,7 @@ def equivalence_reason(plan: Plan, mutation: str) -> str:
 def test_every_completed_step_reports_that_its_goal_is_met(verb: str) -> None:
     done = [(step, view) for kind, step, view in baseline_progress(verb) if kind == "done"]
     checkable = [(step, view) for step, view in done if type(step).satisfied is not Step.satisfied]
+    checkable = [(step, view) for step, view in checkable if not isinstance(step, Backup)]  # A view shows no backup.
     assert len(checkable) > 8
     assert [step.title for step, view in checkable if not step.satisfied(view)] == []
 
