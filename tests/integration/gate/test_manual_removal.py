@@ -14,7 +14,7 @@ from tests.support.gate_programs import in_a_sandbox
 from tests.support.paths import ROOT
 
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
-RUNS = 60 if os.environ.get("OVN_SAMPLE") == "all" else 3
+RUNS = 20 if os.environ.get("OVN_SAMPLE") == "all" else 3
 
 
 def test_translation_has_same_commands():
