@@ -7,6 +7,7 @@ searches for a plan that fixes the problem.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from harness.cluster import (
     CENTRAL,
@@ -23,12 +24,14 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
-from harness.cluster.problem_tags import ForeignServer
+from harness.cluster.problem_tags import ForeignServer, ProblemKind
 from harness.procedures.advice_tags import (
     UnresponsivePod,
 )
 from harness.procedures.diagnosis import node_lists as lists
+from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
+from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
 from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import has_tag, tag
 
@@ -62,8 +65,7 @@ def check_raft_health(view: ClusterView, ignore: Iterable[str] = ()) -> list[Che
     for database in DATABASES:
         name = database.value
         leader = [
-            _unhealthy_refusal("LEADER", problem, (), name, _leader_remediation(view, database))
-            for problem in health.leader_problems(view, database, skipped)
+            _leader_refusal(view, database, problem) for problem in health.leader_problems(view, database, skipped)
         ]
         checks += leader or [
             Check("LEADER", OK, f"{name} has one leader, which has committed an entry in its current term")
@@ -82,6 +84,18 @@ def check_raft_health(view: ClusterView, ignore: Iterable[str] = ()) -> list[Che
 def _unhealthy_refusal(name: str, problem: str, hosts: tuple[str, ...], database: str, remediation: str = "") -> Check:
     why = "a membership change is only safe on a healthy cluster"
     return Check(name, REFUSED, problem, why, remediation, hosts=hosts, databases=(database,))
+
+
+def _leader_refusal(view: ClusterView, database: Database, problem: str) -> Check:
+    """Return the LEADER refusal for ``problem``. Do not advise waiting for a server that may be unable to join."""
+    refusal = _unhealthy_refusal("LEADER", problem, (), database.value, _leader_remediation(view, database))
+    if has_tag(problem, ProblemKind.CHANGE_PENDING):
+        for joiner in find_joining_servers(view, database):
+            if (request := request_joiner_status(view, database, joiner)) is not None:
+                return replace(refusal, todo=request[0], commands=request[1])
+            if joiner.phase and is_stuck(view, database, joiner):
+                return replace(refusal, todo="")  # Without advice, the remedy search looks for a plan.
+    return refusal
 
 
 def _leader_remediation(view: ClusterView, database: Database) -> str:

@@ -24,10 +24,10 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.procedures._remedy import CopyRecovery, FileComparison
 from harness.procedures.advice_tags import (
     Advice,
-    request_output,
 )
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed, report_host
 from harness.procedures.diagnosis.stray_servers import (
@@ -355,9 +355,8 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                 todo, commands = connectivity_advice(view, database, joiner)
             elif is_stuck(view, database, joiner) or has_no_member:
                 todo, commands = "", ()
-            elif _is_missing_from_input(view, database, joiner):
-                todo = request_output(", to check whether the server can join this cluster")
-                commands = (kubectl.query_status(view, database, joiner.node),)
+            elif (request := request_joiner_status(view, database, joiner)) is not None:
+                todo, commands = request
             else:
                 todo = (
                     "wait for the server to join, then check the status again; "
@@ -381,17 +380,6 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                 (joiner.host,),
                 (database.value,),
             )
-
-
-def _is_missing_from_input(view: ClusterView, database: Database, joiner: outsiders.JoiningServer) -> bool:
-    """Check whether pasted input lacks the status of ``joiner``, although its pod is running and can be queried.
-
-    The leader also reports that it is adding a server whose file belongs to another cluster, and which can never join.
-    Only the server's own status shows its cluster ID.
-    """
-    pod = view.central_pod(joiner.node)
-    is_running = pod is not None and pod.phase == "Running" and not pod.reason
-    return view.from_input and is_running and view.report(database, joiner.node) is None
 
 
 @condition("starts-anew", suppressed_ids=("ALIVE", "PODS"))
