@@ -35,7 +35,7 @@ from harness.cluster.spec import (
     with_installation,
 )
 from harness.cluster.version_overrides import override_versions
-from harness.errors import BadInput
+from harness.errors import BadInput, Refused
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers as outsiders
@@ -101,7 +101,8 @@ class ParsedCluster:
 def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
     """Return a lab that mirrors the cluster described by the files in ``paths``.
 
-    Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster.
+    Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster. Raise :class:`Refused` if
+    a cluster file is valid, but no server responded while it was collected.
     """
     databases, texts, files = [], [], TextFiles()
     for path in paths:
@@ -211,6 +212,12 @@ def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) 
     facts = gather_facts(texts) if texts else PastedFacts()
     statuses = [answer.status for answer in facts.answers if answer.status is not None]
     if not statuses and not databases:
+        if any(collection_time(text.content) is not None for text in texts):
+            raise Refused(
+                "cannot copy the cluster into a lab",
+                why="no server reported its Raft status when the cluster file was collected",
+                todo="pass a member's database files as well, or find the cause with ovnswap status",
+            )
         raise BadInput("no Raft status or database file found in the input", todo=f"pass {SUPPORTED_INPUTS}")
     if not statuses:
         pods = [(row.pod.node, row.pod.address) for row in merge_rows(facts.pods)]

@@ -129,3 +129,13 @@ def test_collected_file_with_failed_request_is_never_bad_input(request_word: str
     kubectl.fails[request_word] = "Error from server (Forbidden): the policy lockdown denies this request"
     findings = read_findings(kubectl.collect().stdout, tmp_path)
     assert findings is None or "lockdown" in json.dumps(findings)
+
+
+def test_rehearse_refuses_collected_file_in_which_no_server_responds(tmp_path: Path) -> None:
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        lab.inject(Fault(FaultKind.NODE_DOWN, tuple(NODES[:3])))
+        lab.sleep(90)
+        (path := tmp_path / "cluster.txt").write_text(create_fake_kubectl(lab, tmp_path).collect().stdout)
+    result = ovnswap("rehearse", "recover", str(path))
+    assert result.exit_code == ExitCode.REFUSED, result.output
+    assert "ovnswap status" in result.output
