@@ -15,6 +15,12 @@ from harness.util.tagged_text import tag
 LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
 
+_SERVER_DOWN = 'container not found|container.*not running|CONTAINER_EXITED|no running task|cannot connect to "'
+"""Matches the errors of a status query if the container or its server is not running, but not if access failed.
+
+``is_down`` in ``report/plan_functions/backup.sh`` uses the same pattern.
+"""
+
 
 def placeholder(text: str) -> Expression:
     """Return a placeholder that the operator must fill in."""
@@ -154,6 +160,12 @@ def copy_database_out(view: ClusterView, pod: str, database: Database, path: str
     """
     command = f"sh -c '{as_one_line(PRINT_BACKUP)}' sh {database} {database.schema}"
     return f"{in_pod(view, pod, command)} >{word(path)}.$(date +%Y%m%d-%H%M%S).backup"
+
+
+def skip_backup_if_down(view: ClusterView, pod: str, database: Database, backup: str) -> str:
+    """Return a command that runs the command ``backup``, unless the server in ``pod`` is known to be down."""
+    is_down = f"{query_status(view, pod, database)} 2>&1 | grep -Eiq '{_SERVER_DOWN}'"
+    return f"if {is_down}; then echo 'skipped the backup, because the server is down'; else {backup}; fi"
 
 
 def poll_status_until(view: ClusterView, description: str) -> str:

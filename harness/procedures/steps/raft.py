@@ -40,17 +40,26 @@ class Backup(Step):
     def title(self) -> str:
         return f"back up {self.database}" + (f" of {self.source}" if self.source else "")
 
+    @property
+    def _is_skipped_if_down(self) -> bool:
+        return bool(self.source) and self.origin is None
+
     def called(self, now: ClusterView, *, first: bool) -> str:
-        return f"back_up {self.database}" + (f" {word(self.source)}" if self.source else "")
+        function = "back_up_unless_down" if self._is_skipped_if_down else "back_up"
+        return f"{function} {self.database}" + (f" {word(self.source)}" if self.source else "")
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if self.source:
             path = f"{clean(self.source)}-{self.database.file}"
-            return (lines.copy_database_out(view, lines.find_pod_name(view, self.source), self.database, path),)
+            pod = lines.find_pod_name(view, self.source)
+            backup = lines.copy_database_out(view, pod, self.database, path)
+            if self._is_skipped_if_down:
+                return (lines.skip_backup_if_down(view, pod, self.database, backup),)
+            return (backup,)
         return (lines.run_via_plugin(view, self.database, "backup"),)
 
     def satisfied(self, view: ClusterView) -> bool:
-        if not self.source or self.origin is not None:
+        if not self._is_skipped_if_down:
             return False
         if (report := view.report(self.database, self.source)) is not None:
             return report.status is None and not report.query_failed
@@ -97,7 +106,7 @@ class Backup(Step):
         for node in candidates:
             if (reply := executor.backup(self.database, node)).ok:
                 break
-        if not reply.ok and self.source and self.origin is None and self._has_source_exited(view, executor.view()):
+        if not reply.ok and self._is_skipped_if_down and self._has_source_exited(view, executor.view()):
             return None
         todo = "check that the pod is running and the disk is not full, then rerun this command"
         return self.accepted(reply, todo)

@@ -67,3 +67,29 @@ back_up() (
     say "  $file" && exit 0
   fail "the backup failed, and $file is incomplete"
 )
+
+# is_down nb|sb NODE: succeed if the server on NODE is known to be down. A query
+# that fails for another reason, such as a denied exec, does not prove that.
+is_down() (
+  rows=$(pods stopped) || exit 1
+  pod=$(echo "$rows" |
+    awk -F'|' -v node="$2" '$2 == node && $7 == "" { print $1; exit }')
+  [ -n "$pod" ] || exit 0
+  db=OVN_Northbound
+  [ "$1" = nb ] || db=OVN_Southbound
+  down='container not found|container.*not running|CONTAINER_EXITED'
+  down="$down"'|no running task|cannot connect to "'
+  k exec "$pod" -c ovn-central -- ovn-appctl \
+    -t "/var/run/ovn/ovn$1_db.ctl" cluster/status "$db" 2>&1 | grep -Eiq "$down"
+)
+
+# back_up_unless_down nb|sb NODE: save a backup, but skip it if the server is
+# down or exits during the copy. The server may be in a crash loop that only
+# this plan can end, and the plan keeps the server's file.
+back_up_unless_down() {
+  if ! is_down "$1" "$2"; then
+    back_up "$1" "$2" && return 0
+    is_down "$1" "$2" || return 1
+  fi
+  say "  skipped the backup, because the $1 server on $2 is down"
+}
