@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -11,6 +11,7 @@ from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executor import Executor, WaitTimeout, _check_file
+from harness.procedures._replication_watch import INTERVAL, ReplicationWatch
 from harness.procedures._stop_checks import check_stop, is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
 from harness.util.phrases import join_names
@@ -31,18 +32,28 @@ FileCheck = Callable[[ClusterView], ClusterView]
 def check_live_stop(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
     """Return the checks for stopping the nodes ``names``. This changes nothing.
 
-    Servers need some time to notice a broken connection, so a yes must hold again after :func:`observation_seconds`.
+    Servers need some time to notice a broken connection, so a yes must hold again after :func:`observe`.
     """
     view = executor.view()
     nodes = resolve_nodes(view, names)
     checks = check_stop(view, nodes)
     if not is_allowed(checks) or not select_members(view, nodes):
         return checks
-    executor.sleep(observation_seconds(view))
-    return check_stop_once(executor, names, verify_files)
+    watch = ReplicationWatch()
+    for pause in observe(executor, watch):
+        executor.sleep(pause)
+    return check_stop_once(executor, names, verify_files, watch.slow_hosts)
 
 
-def observation_seconds(view: ClusterView) -> float:
+def observe(executor: Executor, watch: ReplicationWatch) -> Iterator[float]:
+    """Add views to ``watch`` for :func:`_observation_seconds`, and yield each pause that the caller must make."""
+    end = executor.now() + _observation_seconds(executor.view())
+    while executor.now() < end:
+        watch.add(executor.view())
+        yield INTERVAL
+
+
+def _observation_seconds(view: ClusterView) -> float:
     """Return the time within which the servers notice that a connection between two of them has failed.
 
     Followers exchange only inactivity probes. A probe is sent after one interval without traffic, and fails after a
@@ -52,7 +63,12 @@ def observation_seconds(view: ClusterView) -> float:
     return 2 * (max(timers, default=0) / 1000 + 1) + 1
 
 
-def check_stop_once(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+def check_stop_once(
+    executor: Executor,
+    names: Sequence[str],
+    verify_files: FileCheck | None = None,
+    slow_hosts: frozenset[str] = frozenset(),
+) -> list[Check]:
     """Return the checks for stopping the nodes ``names``, from the cluster's current state alone.
 
     Reading the database files is expensive, so ``verify_files`` runs only if every other check has passed. By default,
@@ -60,11 +76,11 @@ def check_stop_once(executor: Executor, names: Sequence[str], verify_files: File
     """
     view = executor.view()
     nodes = resolve_nodes(view, names)
-    checks = check_stop(view, nodes)
+    checks = check_stop(view, nodes, slow_hosts=slow_hosts)
     if not is_allowed(checks) or not select_members(view, nodes):
         return checks
     view = verify_files(view) if verify_files is not None else _with_file_checks(executor, view)
-    return check_stop(view, nodes)
+    return check_stop(view, nodes, slow_hosts=slow_hosts)
 
 
 def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:

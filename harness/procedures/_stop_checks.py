@@ -71,15 +71,24 @@ def is_allowed(checks: Iterable[Check]) -> bool:
     return all(check.verdict != REFUSED for check in checks)
 
 
-def check_stop(view: ClusterView, nodes: Sequence[Node], files: Files | None = None) -> list[Check]:
-    """Return the checks for stopping ``nodes`` together. ``view`` must include the results of the file checks."""
+def check_stop(
+    view: ClusterView, nodes: Sequence[Node], files: Files | None = None, slow_hosts: frozenset[str] = frozenset()
+) -> list[Check]:
+    """Return the checks for stopping ``nodes`` together. ``view`` must include the results of the file checks.
+
+    The members at ``slow_hosts`` were seen to replicate slowly, and do not count toward quorum.
+    """
     members = select_members(view, nodes)
     checks = [Check(NO_MEMBER, OK, f"{node.name} runs no member of nb or sb") for node in nodes if node not in members]
     if not members:
         return checks
     stopping = frozenset(node.address for node in members)
     staying = health.all_member_hosts(view) - stopping
-    unreliable: set[str] = set()
+    unreliable = set(slow_hosts)
+    for host in sorted(slow_hosts & staying):
+        checks.append(
+            _as_warning(Check("ALIVE", WARN, f"{view.name_at(host)} acknowledges writes slowly", hosts=(host,)))
+        )
     for finding in diagnosis.findings(view, files):
         if finding.id in _CHANGE_FINDINGS:
             checks.append(_as_refusal(finding))

@@ -14,6 +14,7 @@ from harness.addons.lab.shell.interpreter import Unknown
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, ExitCode
 from harness.procedures import _node_stop as node_stop
+from harness.procedures._replication_watch import ReplicationWatch
 from harness.procedures._stop_checks import is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
 from harness.report._stop_verdict import format_stop_verdict
@@ -89,8 +90,10 @@ async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
         checks = node_stop.check_stop_once(cluster, command.names)
         view = cluster.view()
         if is_allowed(checks) and select_members(view, resolve_nodes(view, command.names)):
-            await clock.sleep(node_stop.observation_seconds(view))
-            checks = node_stop.check_stop_once(cluster, command.names)
+            watch = ReplicationWatch()
+            for pause in node_stop.observe(cluster, watch):
+                await clock.sleep(pause)
+            checks = node_stop.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts)
         if command.is_apply and is_allowed(checks):
             checks = await _move_leaders(changes, command.names)
         if is_allowed(checks) or cluster.now() >= deadline:

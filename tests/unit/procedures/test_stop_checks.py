@@ -59,6 +59,15 @@ def test_stop_is_refused_right_after_network_fault(create_lab, fault: Fault) -> 
     assert "Q-STOP" in refusals(lab, A)
 
 
+def test_stop_is_refused_if_remaining_member_replicates_slowly(create_lab) -> None:
+    lab = create_lab()
+    lab.client().start()
+    assert refusals(lab, B) == set()
+    lab.inject(Fault(FaultKind.DELAY, (C,)))
+    assert refusals(lab, B) == {"Q-STOP"}
+    assert refusals(lab, C) == set()
+
+
 def test_partitioned_member_may_stop(create_lab) -> None:
     lab = create_lab()
     lab.inject(Fault(FaultKind.NB_CUT, (C,)))
