@@ -134,17 +134,22 @@ def test_write_probe_gap_lasts_until_acknowledgement_or_end_of_run() -> None:
 
 @pytest.mark.parametrize("answer", [Reply(0, '[{"error":"not leader"}]'), Reply(1, "")])
 def test_probe_retries_failed_write_on_next_member_then_waits(lab, answer) -> None:
+    """The probe tries the three members without a delay, because a delay would be measured as part of a stall."""
     view, queried_pods, waits = lab.view(), [], []
 
     def run(pod, _command, _seconds):
         queried_pods.append(pod)
-        return answer if len(queried_pods) == 1 else Reply(0, '[{"count":1}]')
+        return answer if len(queried_pods) <= 3 else Reply(0, '[{"count":1}]')
+
+    def wait(seconds):
+        waits.append((len(queried_pods), seconds))
 
     writes = WriteProbe(lab, "kube-1", run, lambda: None)
-    writes._stop_requested = SimpleNamespace(wait=waits.append, is_set=lambda: len(queried_pods) > 2 or 7.0 in waits)
+    writes._stop_requested = SimpleNamespace(wait=wait, is_set=lambda: len(queried_pods) > 4 or len(waits) > 1)
     writes._write(NB, 7.0)
-    assert queried_pods[0] == view.central_pod(view.leader(NB)[0]).name != queried_pods[1]
-    assert waits == [cluster_writes.RETRY_DELAY, 7.0]
+    assert queried_pods[0] == view.central_pod(view.leader(NB)[0]).name
+    assert len(set(queried_pods[:3])) == 3
+    assert waits == [(3, cluster_writes.RETRY_DELAY), (4, 7.0)]
     assert writes.history().acknowledged(NB) == ("1",)
 
 
