@@ -221,13 +221,23 @@ def _has_stale_member_blocking_restart(view: ClusterView) -> bool:
 def _has_ready_pod_without_member(view: ClusterView) -> bool:
     """Return whether a pod is Ready although its servers have stopped or are not members.
 
-    This happens until the pod's readiness probe fails.
+    This happens until the pod's readiness probe fails. A pod whose join cannot finish does not count. It can stay Ready
+    indefinitely, and there is no quorum left to protect.
     """
     running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
-    queried = {report.node for report in view.reports}
+    queried = {report.node for report in view.reports} - _find_nodes_joining_without_quorum(view)
     return any(
         pod.ready and pod.active and pod.node in queried and pod.address not in running for pod in view.pods_of(CENTRAL)
     )
+
+
+def _find_nodes_joining_without_quorum(view: ClusterView) -> set[str]:
+    """Return the nodes with a joining server if both databases have too few running members to elect a leader."""
+    for database in DATABASES:
+        members, running = health.members(view, database), health.running_hosts(view, database)
+        if view.leader(database) is not None or (members and len(running) >= majority(len(members))):
+            return set()
+    return {node for database in DATABASES for node, status in view.statuses(database) if health.is_joining(status)}
 
 
 def _format_commands(view: ClusterView, step: Step) -> list[str]:
