@@ -122,7 +122,7 @@ def test_advice_rolls_back_two_partial_removals_so_each_can_be_redone() -> None:
         other_refusal = build_plan_with_remedies(
             PlanRequest("guarded", "remove", other), lab.view(), lab.files
         ).refusals[0]
-        assert (other_refusal.id, other_refusal.commands) == ("ALIVE", refusal.commands)
+        assert (other_refusal.id, other_refusal.commands) == ("label", refusal.commands)
         for command in refusal.commands:
             run_command(lab, command)
         lab.wait(
