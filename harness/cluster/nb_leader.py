@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, rollout_order
 from harness.cluster.addresses import host_of, split_list
 
 
@@ -72,17 +72,37 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
 
 
 def _is_server_about_to_stop(view: ClusterView) -> bool:
-    """Return whether a live server may be about to stop, because the rollout is running or its pod is terminating.
+    """Return whether a live server may be about to stop, because the rollout is running or its pod is terminating."""
+    central = view.workload(CENTRAL)
+    return central is None or not central.paused or _is_live_pod_terminating(view)
+
+
+def _is_live_pod_terminating(view: ClusterView) -> bool:
+    """Return whether the pod of a live server is terminating.
 
     A terminating pod can remain visible for a long time. Once its replacement is Ready, the server at that address
     belongs to the replacement.
     """
-    central, pods = view.workload(CENTRAL), view.pods_of(CENTRAL)
-    if central is None or not central.paused:
-        return True
+    pods = view.pods_of(CENTRAL)
     replaced = {pod.address for pod in pods if pod.active and pod.ready}
     terminating = {pod.address for pod in pods if pod.terminating} - replaced
     return not terminating.isdisjoint(health.live_hosts(view, Database.NB))
+
+
+def _start_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:
+    """Return the NODE_IPS of each starting pod, or else that of the Deployment, because the next pod will get it.
+
+    Omit the Deployment's list while Kubernetes is stopping a live server, unless the caller names that server in
+    ``stopping``. OVSDB could choose it as the next leader. The transfer can wait, because the next pod starts only
+    after that server has stopped.
+    """
+    if pods := starting_pods(view):
+        return [node_ips_of(pod) for pod in pods]
+    central = view.workload(CENTRAL)
+    is_rolling = central is not None and not central.paused and bool(rollout_order.outdated_pods(view, central))
+    if not stopping and (is_rolling or _is_live_pod_terminating(view)):
+        return []
+    return [view.node_ips]
 
 
 def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:
@@ -101,19 +121,16 @@ def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[
 def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | None:
     """Return the address of the leader of nb if it has to transfer leadership, or else None.
 
-    If pods need the leader to start, it must be in the NODE_IPS of every starting pod. If no pod is starting, the
-    Deployment's NODE_IPS takes their place, because the next pod will get it. While the rollout is paused and no live
-    server's pod is terminating, the leader must also be in the NODE_IPS of every pod whose ovn-northd may hold the
-    lock.
+    If pods need the leader to start, it must be in the NODE_IPS of every starting pod, or else of the next pod (see
+    :func:`_start_address_lists`). While the rollout is paused and no live server's pod is terminating, the leader must
+    also be in the NODE_IPS of every pod whose ovn-northd may hold the lock.
 
     If no live member is in all of these lists, starting pods take precedence. Return None if a transfer could not help
     them either. Members at the addresses in ``stopping`` do not count as live.
     """
     if (leader := leader_host(view)) is None:
         return None
-    start_lists = []
-    if is_required_at_start(view):
-        start_lists = [node_ips_of(pod) for pod in starting_pods(view)] or [view.node_ips]
+    start_lists = _start_address_lists(view, stopping) if is_required_at_start(view) else []
     for lists in ([*start_lists, *_northd_address_lists(view, stopping)], start_lists):
         if all(leader in addresses for addresses in lists):
             return None

@@ -166,6 +166,15 @@ def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_dele
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("old_node", [LEADER, SECOND, THIRD])
+def test_removal_needs_no_election_if_ovs_always_chooses_same_successor(old_node: str) -> None:
+    """In OVS 3.1, leadership alternates between two members. These can be the old node and the next one to restart."""
+    with Lab("sim").closing(replace(SPEC, versions=replace(TODAY, ovs="3.1")), Tape(seed=1)) as lab:
+        outcome = swap(lab, guarded.remove(lab.view(), old_node))
+        assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
+
+
 def test_runner_moves_nb_leader_for_northd_while_replaced_pod_is_still_terminating() -> None:
     variant = ClusterVariant(4, NEW, True, TODAY)
     (subject,) = built_in_subjects("guarded:add")
