@@ -164,7 +164,7 @@ def header_lines(
         text = " and ".join(
             f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, durations.longest_stalls, strict=True)
         )
-        lines += _labeled_lines("writes", f"pause for up to {text} (simulated; a real ovn-northd adds a few seconds)")
+        lines += _labeled_lines("writes", f"pause for up to {text} (simulated; real pauses can be longer)")
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")
     if plan.order and details:
