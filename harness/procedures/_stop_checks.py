@@ -25,6 +25,7 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput
 from harness.procedures import diagnosis
+from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.util.phrases import join_names
 
@@ -89,7 +90,10 @@ def check_stop(
         checks.append(
             _as_warning(Check("ALIVE", WARN, f"{view.name_at(host)} acknowledges writes slowly", hosts=(host,)))
         )
-    for finding in diagnosis.findings(view, files):
+    findings = list(diagnosis.findings(view, files))
+    if all(finding.id != "DRIFT" for finding in findings):  # A more specific finding can hide the drift.
+        findings += [check for check in plan_checks.check_drift(view) if check.verdict != OK]
+    for finding in findings:
         if finding.id in _CHANGE_FINDINGS:
             checks.append(_as_refusal(finding))
         elif finding.verdict != REFUSED:
@@ -182,7 +186,8 @@ def _find_file_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
 
 def _is_configured(view: ClusterView, database: Database, status: MemberStatus) -> bool:
     is_listed = any(status.server_id.startswith(entry.sid4) for entry in health.members(view, database))
-    return is_listed and not health.is_foreign(view, database, status)
+    # A server that rejoins under its old ID is listed, but its file has no data yet.
+    return is_listed and not health.is_joining(status) and not health.is_foreign(view, database, status)
 
 
 def _find_pod_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None:

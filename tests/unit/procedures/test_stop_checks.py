@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import WARN, Check
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -81,6 +81,19 @@ def test_five_members_may_stop_one_while_another_is_down(create_lab) -> None:
     assert refusals(lab, B) == set()
     assert refusals(lab, B, C) == {"Q-STOP"}
     assert "RESTART" in refusals(lab, E), "its files cannot be verified"
+
+
+def test_stop_is_refused_if_another_member_was_kicked_from_one_database(create_lab) -> None:
+    lab = create_lab(5)
+    lab.kick(Database.NB, A, lab.view().leader(Database.NB)[1].entry_at(lab.spec.address(E))[0].sid4)
+    lab.sleep(15)
+    assert "DRIFT" in refusals(lab, B)
+
+
+@pytest.mark.slow
+def test_stop_is_refused_while_member_rejoins_without_data() -> None:
+    result = compare(3182)
+    assert (result.is_allowed, bool(result.harm)) == (False, True), result
 
 
 def test_node_without_member_may_stop_during_outage(create_lab) -> None:
