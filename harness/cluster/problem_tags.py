@@ -73,7 +73,7 @@ class ValueMismatch:
 
 @dataclass(frozen=True)
 class SetBy:
-    """The wrong part of the end state is set by the executor method ``method``, with ``target`` as an argument."""
+    """The wrong part of the cluster state is set by the executor method ``method``, with ``target`` as an argument."""
 
     method: str
     target: object

@@ -30,6 +30,7 @@ from harness.cluster import (
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.placement import is_reserved
+from harness.cluster.problem_tags import SetBy
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
@@ -51,6 +52,7 @@ from harness.procedures.steps.projection import (
 )
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
+from harness.util.tagged_text import tag
 
 
 @dataclass(frozen=True)
@@ -311,7 +313,7 @@ def _describe_lost_label(view: ClusterView, node: str) -> Problem:
     """Return the problem of a member without the label. It is not fatal if the platform may restore the label."""
     key, value = view.label
     return Problem(
-        f"member {node} no longer has the label {key}",
+        tag(f"member {node} no longer has the label {key}", SetBy("label_node", node)),
         why="its pod cannot be scheduled",
         todo=f"kubectl label node {word(node)} {word(f'{key}={value}')}, then rerun this command",
         fatal=not is_reserved(key),

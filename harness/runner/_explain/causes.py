@@ -235,10 +235,15 @@ class CauseFinder:
 
     def _add_start_obstacle(self, cause: Cause, node: str, until: float) -> Cause:
         """Return why the member on ``node`` could not start again, if that is known. Otherwise, return ``cause``."""
-        label = self.find_last_change(until, lambda act: act.what == "label_node" and act.arguments[0] == node)
-        if label is None or label.action.arguments[2] is not None or cause.fault:
+        label = self._find_label_removal(node, until)
+        if label is None or cause.fault:
             return cause
         return replace(cause, change=label, events=(self.describe(label), *cause.events))
+
+    def _find_label_removal(self, node: str, until: float) -> Change | None:
+        """Return the change that removed the label from ``node``, unless a later change restored the label."""
+        label = self.find_last_change(until, lambda act: act.what == "label_node" and act.arguments[0] == node)
+        return label if label is not None and label.action.arguments[2] is None else None
 
     def _explain_stop(self, history: Sequence[QuorumSample], host: str) -> Cause:
         """Return why the member on ``host`` is not running at the end of ``history``."""
@@ -292,6 +297,13 @@ class CauseFinder:
         return find(lambda act: _deletes_pod_on(act, node) or _can_replace_pods(act))
 
     # -- Pods that cannot start --
+
+    def explain_lost_label(self, node: str, until: float) -> Cause | None:
+        """Return why the member on ``node`` has no label, or None if no recorded change removed the label."""
+        label = self._find_label_removal(node, until)
+        if label is None:
+            return None
+        return Cause(label, events=(self.describe(label),), remedy=remedies.KEEP_MEMBER_STARTABLE)
 
     def explain_pending_pod(self, view: ClusterView) -> Cause | None:
         """Return why ``view`` has an ovn-central pod without a node, or None if it has no such pod.

@@ -114,6 +114,9 @@ class FailureExplainer:
             problem = f"the plan was refused before its first step: {stop.error.seen}"
             return Explanation(problem, fix=stop.error.todo)
         cause = self._causes.explain_down_member(stop.at, self._departing)
+        setter = find_tag(stop.error.seen, SetBy)
+        if cause is None and setter is not None and setter.method == "label_node":
+            cause = self._causes.explain_lost_label(str(setter.target), stop.at)
         if cause is None and stop.view is not None:
             cause = self._causes.explain_pending_pod(stop.view)
         if cause is None:
