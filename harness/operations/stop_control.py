@@ -9,7 +9,7 @@ import signal
 import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from types import FrameType
 
 from harness.cluster import DATABASES, ClusterView
@@ -97,7 +97,7 @@ class RunControl:
         """Whether the stop was requested by a signal, such as Ctrl-C."""
         self.number = 1
         """The number of the current step."""
-        self._fingerprint: ClusterFingerprint | None = None
+        self._fingerprint = ClusterFingerprint({}, {})
         self.view: ClusterView | None = None
         """The latest view of the cluster."""
         self.writes = ""
@@ -183,14 +183,22 @@ class RunControl:
             if 0 < self.conditions.stall < stall:
                 self.request_stop(f"a write to {database} stalled for {stall:.0f} s")
 
-    def before(self, number: int, view: ClusterView) -> str:
-        """Return the reason to stop before step ``number``, or "". See :class:`harness.runner.runner.StopControl`."""
-        self._fingerprint = self._fingerprint or ClusterFingerprint.from_view(view)
-        # A changed cluster ID means that the database was replaced during the run. Only a recovery does that on
-        # purpose.
-        if self.plan.verb != PlanVerb.RECOVER and (mismatch := self._fingerprint.describe_cluster_id_change(view)):
+    def _check_cluster_ids(self, view: ClusterView) -> None:
+        """Raise :class:`StepFailed` if a database has another cluster ID than the first one seen in this run."""
+        if self.plan.verb == PlanVerb.RECOVER:  # Only a recovery replaces a database on purpose.
+            return
+        if self.plan.verb == PlanVerb.REPAIR and (target := self.plan.new) is not None:
+            # The node may run a second cluster, and be the only one that responds while the other members restart.
+            view = replace(view, reports=tuple(report for report in view.reports if report.node != target.node))
+        if mismatch := self._fingerprint.describe_cluster_id_change(view):
             todo = "find out which cluster has the data: ovnswap status"
             raise StepFailed(mismatch, why="the Raft cluster was replaced after the first step", todo=todo)
+        clusters = {**ClusterFingerprint.from_view(view).clusters, **self._fingerprint.clusters}
+        self._fingerprint = replace(self._fingerprint, clusters=clusters)
+
+    def before(self, number: int, view: ClusterView) -> str:
+        """Return the reason to stop before step ``number``, or "". See :class:`harness.runner.runner.StopControl`."""
+        self._check_cluster_ids(view)
         self.number = number
         self._safe_points = self._safe_points or self.plan.find_safe_points(view)
         if self.conditions.finding:

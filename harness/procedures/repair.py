@@ -97,12 +97,14 @@ def repair(
     *,
     reconcile: bool = False,
     accept_stall: bool = False,
+    is_resumed: bool = False,
 ) -> Plan:
     """Return a plan that repairs the member on the node ``name``.
 
     Args:
         reconcile: Whether other members may also be unhealthy, provided that every step keeps quorum.
         accept_stall: Whether ovn-central may be stopped if the other database needs this node for quorum.
+        is_resumed: Whether the plan continues an interrupted repair, which may have removed the node's label.
 
     Raise :class:`NothingToDo` if both servers on the node are healthy. Raise :class:`BadInput` if the node does not
     belong to ovn-central.
@@ -120,7 +122,7 @@ def repair(
     if accept_stall and damage.needs_rejoin and not down:
         stalled = tuple(database for database in DATABASES if _would_stall(view, database, node, damage))
     steps, notes = (
-        tuple(_build_steps(view, node, damage, down, stalled, files)),
+        tuple(_build_steps(view, node, damage, down, stalled, files, is_resumed=is_resumed)),
         _build_notes(view, node, damage, files),
     )
     plan = Plan(
@@ -272,6 +274,8 @@ def _build_steps(
     down: tuple[str, ...],
     stalled: tuple[Database, ...],
     files: Files,
+    *,
+    is_resumed: bool,
 ) -> Iterator[Step]:
     name, host = node.name, node.address
     members = [database for database in damage.databases if find_stale_entries(view, database, host)]
@@ -289,7 +293,10 @@ def _build_steps(
     if stops_server := bool(foreign) and _has_dedicated_label(view) and not stalled:
         yield from (Unlabel(name, view.label[0]), DeletePod(name, host), AwaitInOrder((host, *down)))
     yield from _kick_servers(view, node, members, down, stalled)
-    needs_label = stops_server or (node not in view.labelled() and not {*damage.needs_rejoin} <= {*members})
+    # A member without the label may be healthy and only lack a pod, so a new repair is refused. An interrupted repair
+    # must continue instead, because restoring the label first would restart the second cluster that it has stopped.
+    is_started = is_resumed or not {*damage.needs_rejoin} <= {*members}
+    needs_label = stops_server or (node not in view.labelled() and is_started)
     if stalled:
         yield from _rejoin_with_central_stopped(view, node, damage, stalled, needs_label=needs_label)
     else:

@@ -61,6 +61,8 @@ class PlanRequest:
     """The code of a Python procedure. It is set only from the command line, and is never stored."""
     node_address: str = field(default="", repr=False)
     """The address that ``node`` had when the change started. It identifies an old node whose Node object is deleted."""
+    is_resumed: bool = field(default=False, repr=False, compare=False)
+    """Whether the request continues a recorded run. It is never stored."""
 
     @property
     def description(self) -> str:
@@ -99,7 +101,7 @@ class PlanRequest:
     @classmethod
     def from_record(cls, record: RunRecord) -> PlanRequest:
         """Return the request that is stored in a run record."""
-        return cls(**{name: getattr(record, name) for name in _RECORDED_FIELDS})
+        return cls(**{name: getattr(record, name) for name in _RECORDED_FIELDS}, is_resumed=True)
 
     def to_record_fields(self) -> dict[str, Any]:
         """Return the request as fields of a :class:`RunRecord`."""
@@ -148,7 +150,7 @@ def _find_gone_nodes(plan: Plan) -> tuple[str, ...]:
 
 
 _RECORDED_FIELDS = tuple(
-    entry.name for entry in fields(PlanRequest) if entry.name not in ("given", "saved", "function")
+    entry.name for entry in fields(PlanRequest) if entry.name not in ("given", "saved", "function", "is_resumed")
 )
 
 
@@ -264,7 +266,14 @@ def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files:
     if request.verb == PlanVerb.RESTORE:
         return restore(view, request.node, request.spare)
     if request.verb == PlanVerb.REPAIR:
-        return repair(view, request.node, read_files, reconcile=request.mend, accept_stall=request.accept_stall)
+        return repair(
+            view,
+            request.node,
+            read_files,
+            reconcile=request.mend,
+            accept_stall=request.accept_stall,
+            is_resumed=request.is_resumed,
+        )
     if request.verb == PlanVerb.REMOVE and request.mend and (kick := plan_kick_only(view, request.node, read_files)):
         return kick
     options = _build_guarded_options(request, view, read_files)
