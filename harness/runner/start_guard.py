@@ -10,6 +10,7 @@ from typing import Any, TypeVar, cast
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
+from harness.runner._guard_transfers import mark_transfer
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 
 T = TypeVar("T")
@@ -121,7 +122,8 @@ class StartGuard(ExecutorWrapper):
         for database, is_optional in self._databases_to_transfer(view).items():
             self.transfers += 1
             self._optional_transfers[database] += is_optional
-            request_transfer(self.inner, view, database)
+            with mark_transfer(is_outside_action=not self._is_step_acting):
+                request_transfer(self.inner, view, database)
             if database in self._kicked:
                 return  # The view no longer shows whether this database's membership is settled.
 

@@ -34,6 +34,7 @@ from harness.rehearsal.faults.second_operator import SecondOperator
 from harness.rehearsal.step_contracts import StepContracts
 from harness.rehearsal.timeline import Timeline
 from harness.runner import Progress
+from harness.runner._guard_transfers import is_transfer_outside_action
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.session import ObservedExecutor, Observer, OperatorDied
 
@@ -148,6 +149,7 @@ class FaultInjector(ExecutorWrapper):
         self._step = 0
         self._last_step_done = False
         self._changed = False
+        self._has_step_acted = False
         self._dead = False
         self._methods_losing_response: tuple[str, ...] = ()
         self._lost_response_fault: InjectedFault | None = None
@@ -196,6 +198,7 @@ class FaultInjector(ExecutorWrapper):
             injected.update_context()
         if progress.kind == "started":
             self._step, self._changed, self._last_step_done = progress.number, False, False
+            self._has_step_acted = False
             self.monitor.start_step(progress.step)
             self._view_before_previous_step, self._view_before_step = self._view_before_step, self._lab.view()
             self._inject_due_faults(Position.BEFORE)
@@ -274,7 +277,9 @@ class FaultInjector(ExecutorWrapper):
         if OperatorFault.LOCK in self._active_operator_faults and not is_pause_after_resume:
             self._active_operator_faults[OperatorFault.LOCK][0].changed = True
             raise StepFailed("this run has lost its lock", todo="run the same command again")
-        if not self._changed:
+        # The runner may move a leader before it has checked the step's precondition, which does not violate it.
+        if not self._has_step_acted and not is_transfer_outside_action():
+            self._has_step_acted = True
             self.monitor.check_precondition(self._lab.view())
         self.monitor.sent.append(str(action))
         result = action.apply_to(self._lab)

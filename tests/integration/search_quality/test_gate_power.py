@@ -207,6 +207,14 @@ def test_mutation_is_translated_to_matching_step_in_plan_for_other_cluster() -> 
     assert clusters.translate_mutation(f"drop {keep}", default_cluster.plan, dead.plan) == ""
 
 
+@pytest.mark.slow
+def test_leadership_transfer_by_runner_does_not_violate_precondition_of_blocked_step() -> None:
+    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:replace")[0])[0]
+    step = mutations.make_step_keys(default_cluster.plan).index("ResumeRollout(ovn-central)") + 1
+    run = single_run.run(replace(default_cluster.case, hits=(PlannedFault.parse(f"{step}:before:reset"),)))
+    assert (run.verdict, run.broken) == (Verdict.DONE, ())
+
+
 def test_mutant_without_precondition_also_skips_repeated_check_inside_step() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
     roll = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("RollNextPod"))
