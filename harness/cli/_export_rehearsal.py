@@ -60,7 +60,8 @@ def check_export(case: Case) -> Case:
         summary = single_run.run(case)
     except UnsupportedExport as error:
         return remove_export(case, case.export.name, f"{error.seen}: {error.why}")
-    if summary.verdict is not Verdict.DONE or summary.ends != ("done",):
+    # An unsafe text that completes the change is rehearsed, so that the report shows its failures and their replays.
+    if summary.verdict not in (Verdict.DONE, Verdict.UNSAFE) or summary.ends != ("done",):
         reason = next(iter(summary.reasons), "the text did not complete the change by itself")
         raise BaselineFailed(
             f"{case.export.name} failed without any injected fault, so no faults were tried",
