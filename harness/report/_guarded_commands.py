@@ -56,7 +56,7 @@ def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
             yield from _guard_repair(view, (step.database,), (step.address, *step.down))
         case steps.RestartPod():
             yield from _guard_repair(view, DATABASES, (step.address, *step.following))
-        case steps.StopCentral():
+        case steps.StopCentral() if step.databases:  # Without databases, the plan expects a leader.
             yield _guard_stop(step, view)
         case steps.FoundCluster():
             yield from _wait_for_pods_to_stop(view, [step.node, *_find_listed_nodes(view)])
@@ -292,7 +292,7 @@ def _guard_set_aside(step: steps.SetAside, view: ClusterView) -> Iterator[str]:
 
 
 def _guard_stop(step: steps.StopCentral, view: ClusterView) -> str:
-    databases = [database for database in DATABASES if database.value in step.databases] or DATABASES
+    databases = [database for database in DATABASES if database.value in step.databases]
     test = checks.has_no_leader(view, databases, step.founded)
     problem = "a database has a leader again, so it needs no recovery -> run ovnswap status"
     return _test(rules.RECOVERY_NEEDED, test, "check that the recovery is still needed", problem)

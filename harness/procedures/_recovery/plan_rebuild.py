@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
-from harness.cluster.database_copy import unread_files
+from harness.cluster.database_copy import all_copies, unread_files
 from harness.cluster.preflight import WARN, Check
 from harness.procedures import recover_damaged, recover_split, steps
 from harness.procedures._recovery.decisions import NewCluster
@@ -23,7 +23,7 @@ from harness.procedures.steps import Step
 def plan_rebuild(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     """Return a plan that rebuilds the lost databases from the copies on the source nodes of ``cluster``."""
     view, files, choice = facts.view, facts.files, facts.choice
-    plan_steps = (_accept_unread(view, step, files, facts.gone) for step in _build_steps(view, cluster, facts.gone))
+    plan_steps = (_accept_unread(view, step, files, facts.gone) for step in _build_steps(facts, cluster, facts.gone))
     checks = []
     if choice.database is not None:
         checks.append(_warn_about_chosen_file(choice, choice.database, "no other copy is discarded"))
@@ -36,14 +36,14 @@ def plan_rebuild_from_file(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     """Return a plan that rebuilds one database from the renamed file that the operator has chosen."""
     view = facts.view
     warning = _warn_about_chosen_file(facts.choice, cluster.databases[0], "newer writes are backed up, but not merged")
-    plan_steps, checks = _build_steps(view, cluster, ()), (warning, *check_rebuild(facts, cluster))
+    plan_steps, checks = _build_steps(facts, cluster, ()), (warning, *check_rebuild(facts, cluster))
     return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), build_notes(view, cluster), checks)
 
 
 def plan_rebuild_with_empty_sb(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     """Return a plan that rebuilds nb and sets all sb files aside, so that the source node creates an empty sb."""
     view = facts.view
-    plan_steps, checks = _build_steps(view, cluster, facts.gone, empty_sb=True), check_rebuild(facts, cluster)
+    plan_steps, checks = _build_steps(facts, cluster, facts.gone, empty_sb=True), check_rebuild(facts, cluster)
     order = f"{_explain_order(cluster)}; sb starts empty"
     return create_plan(cluster.source_node, plan_steps, order, build_notes(view, cluster), checks)
 
@@ -67,9 +67,10 @@ def _explain_order(cluster: NewCluster) -> str:
 
 
 def _build_steps(
-    view: ClusterView, cluster: NewCluster, lost_nodes: tuple[str, ...], *, empty_sb: bool = False
+    facts: RecoveryFacts, cluster: NewCluster, lost_nodes: tuple[str, ...], *, empty_sb: bool = False
 ) -> Iterator[Step]:
     """Yield the steps that back up the data, stop ovn-central, replace the files and start the new cluster."""
+    view = facts.view
     after = tuple(node.address for node in cluster.members)
     rebuilds_both = len(cluster.losses) + empty_sb == len(DATABASES) and all(
         loss.is_lost or len(loss.best.members) == 1 for loss in cluster.losses
@@ -77,7 +78,7 @@ def _build_steps(
     bootstraps = list(_bootstrap_from_copies(view, cluster.losses, cluster.sources))
     yield from _back_up(view, cluster)
     yield from (steps.CheckCopy(step.database, step.node, step.directory, step.source) for step in bootstraps)
-    yield from _stop_central(view, cluster, lost_nodes, unlabels_all=rebuilds_both)
+    yield from _stop_central(facts, cluster, lost_nodes, unlabels_all=rebuilds_both)
     yield from build_node_ips_steps(view, after)
     yield from bootstraps
     yield from _set_old_files_aside(view, cluster)
@@ -114,13 +115,27 @@ def _serves_rows(view: ClusterView, database: Database, node: str) -> bool:
     return status is not None and not health.is_joining(status)
 
 
+def _find_discarded_clusters(facts: RecoveryFacts, cluster: NewCluster) -> tuple[str, ...]:
+    """Return the IDs of the Raft clusters whose leaders do not make the recovery unnecessary.
+
+    A node that has bootstrapped an empty database may be restarting while the plan is built, and lead again later.
+    """
+    ids = [status.cluster_id or "" for db in cluster.databases for _, status in facts.view.leaders(db)]
+    for loss in cluster.losses:
+        for copy in all_copies(facts.view, facts.files):
+            is_single = copy.database is loss.database and not copy.is_kept and len(copy.members) == 1
+            if is_single and copy.cluster_id not in ("", loss.best.cluster_id, *ids):
+                ids.append(copy.cluster_id)
+    return tuple(ids)
+
+
 def _stop_central(
-    view: ClusterView, cluster: NewCluster, lost_nodes: tuple[str, ...], *, unlabels_all: bool
+    facts: RecoveryFacts, cluster: NewCluster, lost_nodes: tuple[str, ...], *, unlabels_all: bool
 ) -> Iterator[Step]:
     """Yield the steps that stop ovn-central and unlabel the dead nodes, or all nodes except the source node."""
+    view = facts.view
     names = tuple(database.value for database in cluster.databases)
-    discarded = tuple(status.cluster_id or "" for db in cluster.databases for _, status in view.leaders(db))
-    yield steps.StopCentral(names, lost_nodes, discarded)
+    yield steps.StopCentral(names, lost_nodes, _find_discarded_clusters(facts, cluster))
     for node in view.labelled():
         if node.address != cluster.source_node.address and (unlabels_all or node.address in cluster.dead):
             yield steps.Unlabel(node.name, view.label[0])
