@@ -1,7 +1,7 @@
 """Decide whether nodes may go down now, for example for a reboot. These are pure functions of a view.
 
-Every blocking finding refuses the stop, with two exceptions. A finding that concerns only
-members that stay up excludes them from the quorum. A member that lags or is partitioned may stop if it can start again.
+Every blocking finding refuses the stop, unless it concerns only members that stay up. Those members are not counted
+toward quorum. A member that lags may not stop either, because the cause can be a full disk.
 """
 
 from __future__ import annotations
@@ -34,8 +34,6 @@ QUORUM, RESTART, NO_MEMBER = "Q-STOP", "RESTART", "NO-MEMBER"
 
 _CHANGE_FINDINGS = ("HALFWAY", "ROLLOUT", "DRIFT")
 """The findings that show a change in progress. They refuse every stop, because the change may restart other members."""
-_CONTACT_FINDINGS = ("ALIVE", "PODS", "no-connection")
-"""The findings that a member lags, is partitioned or is not Ready. They do not make it unsafe to stop that member."""
 _CORDON = "node.kubernetes.io/unschedulable"
 _RESTART_FACTS = (Fact.NODE_IPS, Fact.LABELLED)
 COLLECT_ADVICE = "ovnswap collect | sh >cluster.txt, then pass that file"
@@ -63,6 +61,8 @@ def select_members(view: ClusterView, nodes: Iterable[Node]) -> tuple[Node, ...]
     members = []
     for node in nodes:
         is_configured = any(status.entry_at(node.address) for status in statuses)
+        if not statuses:  # No server responds, so the label may be the only sign of a member.
+            is_configured = node in view.labelled()
         if is_configured or node.address in view.node_ips or view.central_pod(node.name) is not None:
             members.append(node)
     return tuple(members)
@@ -101,12 +101,10 @@ def check_stop(
         elif finding.hosts and staying.issuperset(finding.hosts) and not finding.forbids_all:
             unreliable.update(finding.hosts)
             checks.append(_as_warning(finding))
-        elif finding.id in _CONTACT_FINDINGS and stopping.intersection(finding.hosts):
-            checks.append(Check(finding.id, WARN, finding.seen, "this member is about to stop", hosts=finding.hosts))
         else:
             checks.append(_as_refusal(finding))
     checks += [_check_quorum(view, database, stopping, staying - unreliable) for database in DATABASES]
-    checks += [_check_restart(view, node) for node in members]
+    checks += [_check_restart(view, node, slow_hosts) for node in members]
     return checks
 
 
@@ -155,9 +153,11 @@ def _is_reliable_voter(view: ClusterView, database: Database, host: str) -> bool
     return entry.last_msg_ms is None or entry.is_self or entry.last_msg_ms < leader[1].election_timer
 
 
-def _check_restart(view: ClusterView, node: Node) -> Check:
+def _check_restart(view: ClusterView, node: Node, slow_hosts: frozenset[str]) -> Check:
     """Check that the member on ``node`` can start again."""
     obstacle = _find_file_obstacle(view, node) or _find_pod_obstacle(view, node)
+    if obstacle is None and node.address in slow_hosts:
+        obstacle = f"{node.name} acknowledges writes slowly or not at all", "check its disk space and its network"
     if obstacle is None:
         seen = f"{node.name} can start again: its files are intact, and NODE_IPS lists {node.address}"
         return Check(RESTART, OK, seen, hosts=(node.address,))

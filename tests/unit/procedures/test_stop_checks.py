@@ -65,13 +65,7 @@ def test_stop_is_refused_if_remaining_member_replicates_slowly(create_lab) -> No
     assert refusals(lab, B) == set()
     lab.inject(Fault(FaultKind.DELAY, (C,)))
     assert refusals(lab, B) == {"Q-STOP"}
-    assert refusals(lab, C) == set()
-
-
-def test_partitioned_member_may_stop(create_lab) -> None:
-    lab = create_lab()
-    lab.inject(Fault(FaultKind.NB_CUT, (C,)))
-    assert refusals(lab, C) == set()
+    assert refusals(lab, C) == {"RESTART"}
 
 
 def test_five_members_may_stop_one_while_another_is_down(create_lab) -> None:
@@ -91,8 +85,11 @@ def test_stop_is_refused_if_another_member_was_kicked_from_one_database(create_l
 
 
 @pytest.mark.slow
-def test_stop_is_refused_while_member_rejoins_without_data() -> None:
-    result = compare(3182)
+@pytest.mark.parametrize(
+    "seed", [3182, 4199, 4774], ids=["rejoins without data", "full disk", "only the label is left"]
+)
+def test_stop_is_refused_if_member_looks_harmless(seed: int) -> None:
+    result = compare(seed)
     assert (result.is_allowed, bool(result.harm)) == (False, True), result
 
 
