@@ -119,6 +119,7 @@ def run(lines: str, where: Path) -> None:
     lines = re.sub(r" = \d+ \]; do sleep", " != '' ] || true; do sleep", lines)  # Make wait loops end immediately.
     lines = lines.replace("; do sleep 3; done", "; do break; done").replace("seq 60", "seq 1")
     stubs = "kubectl() { [ $1 != get ]; }\n" + "".join(f"{name}() {{ :; }}\n" for name in STUBBED_PROGRAMS)
+    stubs += 'grep() { [ "$1" != -Eiq ]; }\n'  # No server is down, so that no backup is skipped.
     done = subprocess.run(["bash", "-c", stubs + lines], cwd=where, capture_output=True, text=True, check=False)
     assert "command not found" not in done.stderr
     assert "syntax error" not in done.stderr
