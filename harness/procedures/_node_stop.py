@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -47,8 +48,11 @@ def check_live_stop(executor: Executor, names: Sequence[str], verify_files: File
 
 def observe(executor: Executor, watch: ReplicationWatch) -> Iterator[float]:
     """Add views to ``watch`` for :func:`_observation_seconds`, and yield each pause that the caller must make."""
-    end = executor.now() + _observation_seconds(executor.view())
-    while executor.now() < end:
+    seconds = _observation_seconds(executor.view())
+    end = executor.now() + seconds
+    for _ in range(math.ceil(seconds / INTERVAL)):  # Count the pauses too, because lint runs on a frozen clock.
+        if executor.now() >= end:
+            return
         watch.add(executor.view())
         yield INTERVAL
 

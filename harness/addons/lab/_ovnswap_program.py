@@ -98,7 +98,10 @@ async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
             checks = await _move_leaders(changes, command.names)
         if is_allowed(checks) or cluster.now() >= deadline:
             return checks
-        await clock.sleep(min(node_stop.POLL_INTERVAL, deadline - cluster.now()))
+        before = cluster.now()
+        await clock.sleep(min(node_stop.POLL_INTERVAL, deadline - before))
+        if cluster.now() == before:  # lint runs on a frozen clock, so the answer cannot change.
+            return checks
 
 
 async def _move_leaders(changes: ChangeLog, names: Sequence[str]) -> list[Check]:
