@@ -70,7 +70,9 @@ def build_environment(path: Path, speed: float, base_environment: Mapping[str, s
     variables = dict(base_environment)
     variables |= {
         "KUBECONFIG": str(path / KUBECONFIG),
-        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",  # kubectl before 1.31 needs this to use WebSockets.
+        # Over a WebSocket, kubectl discards output that arrives before it has created its streams, and the lab replies
+        # fast enough for that. With SPDY, the client opens each stream first.
+        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "false",
         "NO_PROXY": ",".join(filter(None, (base_environment.get("NO_PROXY"), "127.0.0.1"))),
         "OVNSWAP_LAB": str(path),
         "OVNSWAP_LAB_KUBECTL": shutil.which("kubectl") or "kubectl",

@@ -169,8 +169,10 @@ class Setup:
     def observe_kubectl(self) -> str:
         """Do the same as :meth:`observe_ovnswap` with kubectl."""
         self._reset()
-        command = ["kubectl", "--context", CONTEXT, "exec", "-n", NAMESPACE, self.place.pod, "--", "echo", "ok"]
-        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=120, check=False)
+        # Over a WebSocket, kubectl discards output that arrives before it has created its streams. It sends the input
+        # after that, so a command that repeats its input cannot reply too early.
+        command = ["kubectl", "--context", CONTEXT, "exec", "-i", "-n", NAMESPACE, self.place.pod, "--", "cat"]
+        result = subprocess.run(command, input=b"ok\n", capture_output=True, timeout=120, check=False)
         return self._identity() if (result.returncode, result.stdout) == (0, b"ok\n") else "fails"
 
     def check_no_secret(self, text: str) -> None:

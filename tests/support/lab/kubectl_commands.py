@@ -126,7 +126,7 @@ GROUPS: Mapping[str, tuple[KubectlCase, ...]] = {
         KubectlCase(f"{KUBECTL} exec {FIRST_POD} -- sh -c 'ls /etc/ovn/*.db | wc -l; exit 3'", "2", 3),
         KubectlCase(f"echo 'cd /etc/ovn && ls' | {KUBECTL} exec -i {FIRST_POD} -- bash", "ovnnb_db.db"),
         KubectlCase(
-            f"echo ls /etc/ovn | KUBECTL_REMOTE_COMMAND_WEBSOCKETS=false {KUBECTL} exec -i {FIRST_POD} -- sh",
+            f"echo ls /etc/ovn | KUBECTL_REMOTE_COMMAND_WEBSOCKETS=true {KUBECTL} exec -i {FIRST_POD} -- sh",
             "ovnnb_db.db",
         ),
         KubectlCase(f"{KUBECTL} exec {FIRST_POD} -c nobody -- ls", "container nobody is not valid", 1),

@@ -233,7 +233,7 @@ def _prepare_mounts(folder: Path) -> list[str]:
         "BASH_ENV": "/lab/inside/lines.sh",
         "HOME": "/root",
         "KUBECONFIG": "/lab/kubeconfig",
-        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",
+        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "false",  # See harness.addons.lab.workspace.build_environment.
         "LANG": "C.UTF-8",
         "MAKEFILES": "/lab/inside/shell.mk",
         "OVNSWAP_LAB_CLOCK": str(CLOCK_PORT),
