@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from harness.runner import run
     from harness.tape import Tape
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "BackupResult",
