@@ -138,6 +138,36 @@ unlisted_leaders() {
 # attempts is limited, because older OVS always chooses the same successor.
 list_leaders() { try_for 15 unlisted_leaders; }
 
+# nodes_with_complete_lists: print the nodes that are listed only by pods that
+# list every running pod. Print nothing if no list is incomplete.
+nodes_with_complete_lists() (
+  rows=$(pods) || query_failed "$rows"
+  echo "$rows" | awk -F'|' '
+    function has(list, ip) { return index("," list ",", "," ip ",") }
+    $7 == "" && $5 == "True" { address[$2] = $3; list[$2] = $8 }
+    END {
+      for (node in address)
+        for (other in address)
+          if (has(list[node], address[other]) == 0) few = few "," list[node]
+      if (few == "") exit
+      for (node in address)
+        if (has(few, address[node]) == 0) print " " node " "
+    }'
+)
+
+# protect_northd NODE: if NODE leads nb, transfer the leadership of sb until it
+# is on the new node, and print why. OVSDB may choose the new node to lead nb
+# next, so the active ovn-northd must be one that lists it.
+protect_northd() (
+  preferred=$(nodes_with_complete_lists) || query_failed "$preferred"
+  [ -n "$preferred" ] && [ "$(ask nb | read_raft leader)" = "$1" ] || exit 0
+  leader=$(ask sb | read_raft leader)
+  [ -n "$leader" ] || query_failed 'sb has no leader'
+  case $preferred in *" $leader "*) exit 0 ;; esac
+  transfer_leadership sb "$leader"
+  echo "sb leader $leader is listed by a pod that lacks the new node"
+)
+
 # unreachable_leaders: transfer each leadership that a write client cannot
 # reach, because its OVN_DB_IPS lacks the leader. Print the transfers.
 unreachable_leaders() (

@@ -70,8 +70,11 @@ prepare_victim() (
   k annotate pod "${victim%%|*}" --overwrite \
     controller.kubernetes.io/pod-deletion-cost=-1000 || exit
   victim=${victim#*|}
+  victim=${victim%%|*}
   list_leaders
-  [ -z "${victim%%|*}" ] || move_leaders "${victim%%|*}"
+  [ -n "$victim" ] || exit 0
+  try_for 24 protect_northd "$victim"
+  move_leaders "$victim"
 )
 
 # await_new_pod: wait until the pod that replaced the deleted one is Ready. The

@@ -106,6 +106,23 @@ def test_pod_leads_no_database_when_deleted_although_its_successor_is_unlisted(l
     assert calls.count("ovnnb_db.ctl cluster/failure-test") <= 4
 
 
+def test_new_node_leads_sb_before_leader_of_nb_restarts(tmp_path: Path) -> None:
+    """OVSDB may choose the new node to lead nb, and only the new node's ovn-northd lists it."""
+    change = Change(create_lab(), ("replace", C, D), steps.ScaleIn)
+    Runner(change.lab, replace(change.plan, steps=(change.plan.steps[change.index],))).run()
+    change.index += 1
+    assert isinstance(change.plan.steps[change.index], steps.RollNextPod)
+    (tmp_path / "trial").mkdir()
+    _, calls = change.run_step(tmp_path / "trial", "advance_rollout() { person; }")
+    victim = re.search(r"annotate pod (\S+)", calls)[1]
+    (node,) = (pod.node for pod in change.lab.view().pods_of(CENTRAL) if pod.name == victim)
+    make_leader(change.lab, Database.NB, node)
+    make_leader(change.lab, Database.SB, B if node == A else A)
+    code, _ = change.run_step(tmp_path, "move_leaders() { :; }; advance_rollout() { person; }")
+    assert code == PROMPTED
+    assert change.lab.view().leader(Database.SB)[0] == D
+
+
 def test_sb_leader_leaves_old_node_before_nb_kick(tmp_path: Path) -> None:
     change = Change(create_lab(), ("replace", C, D), steps.Remove)
     make_leader(change.lab, Database.SB, C)
