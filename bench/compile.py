@@ -61,7 +61,8 @@ LINKER_FLAGS = "-Wl,-z,noseparate-code"
 COMPILER_FLAGS = "-fvisibility=hidden -fno-semantic-interposition -fno-plt"
 """Compiler options for direct calls within a module. Other modules call its functions only through Python."""
 CONSTANT = re.compile(r"^([A-Z][A-Z0-9_]+)(?:: (.+?))? = ", re.MULTILINE)
-FROZEN = re.compile(r"^(@dataclass\(.*)frozen=True", re.MULTILINE)
+FROZEN = re.compile(r"^(@dataclass\((?!.*eq=False).*)frozen=True", re.MULTILINE)
+"""A frozen dataclass that is hashed by its fields. With ``eq=False``, it is hashed by identity instead."""
 SETUP = """
 import sys
 from mypyc.build import mypycify

@@ -51,6 +51,13 @@ def test_compiler_hints_make_constants_final_and_drop_runtime_freezing() -> None
     point.x = 5
 
 
+def test_compiler_hints_keep_hash_by_identity() -> None:
+    names: dict[str, object] = {}
+    exec(COMPILE["add_compiler_hints"](SOURCE.replace("slots=True", "slots=True, eq=False")), names)
+    point = names["Point"]({"unhashable": "field"})  # type: ignore[operator]
+    assert hash(point) == object.__hash__(point)
+
+
 def test_compiler_hints_preserve_line_numbers() -> None:
     transformed = COMPILE["add_compiler_hints"](SOURCE)
     assert lines_of(compile(transformed, "", "exec")) == lines_of(compile(SOURCE, "", "exec"))

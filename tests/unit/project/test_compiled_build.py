@@ -87,3 +87,23 @@ def test_rehearse_and_workers_use_compiled_build_by_default_with_same_result() -
     (processes, compiled), (none, plain) = rehearsed(), rehearsed(OVNSWAP_COMPILED="0")
     assert (processes >= 3, none) == (True, 0)
     assert compiled == plain
+
+
+@pytest.mark.parametrize("name", ["plan.md", "plan.sh", "manual.md"])
+def test_compiled_gate_gives_same_verdict_on_runbook(name: str, tmp_path: Path) -> None:
+    """Runbooks use parts of the simulated Kubernetes that a built-in procedure does not."""
+
+    def run_ovnswap(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+        env = {**os.environ, "PYTHONPATH": "", **variables}
+        command = [sys.executable, "-m", "harness", *arguments]
+        return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+
+    file = tmp_path / name
+    if name == "manual.md":
+        file.write_text("# Remove a node\n\n```bash\nkubectl label node kube-ovn-control-plane3 kube-ovn/role-\n```\n")
+    else:
+        run_ovnswap("plan", "remove", "kube-ovn-control-plane3", "--backend", "sim", "-f", str(file))
+    arguments = ("gate", str(file), "--runs", "1", "--time-budget", "all", "--replays", "0")
+    compiled, plain = run_ovnswap(*arguments), run_ovnswap(*arguments, OVNSWAP_COMPILED="0")
+    assert "verdict: " in plain.stdout, plain.stderr
+    assert (compiled.returncode, compiled.stdout) == (plain.returncode, plain.stdout), compiled.stderr
