@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, replace
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.faults import Fault
 from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
@@ -137,6 +137,7 @@ def _compare(
 
     with closing(open_lab(replace(case, spec=replace(case.spec, down=(), begin=())))) as healthy_copy:
         has_same_leaders = _align_leaders(lab, _find_leaders(healthy_copy.view()))
+        _align_restart_order(lab, healthy_copy.view())
     apply_initial_faults(lab, case.spec)
     real_steps = build_plan(case.wanted, lab.view(), lab.files).steps
     real_case = binding.renumber_faults(case, steps, real_steps)
@@ -155,6 +156,21 @@ def _execute(run: RehearsalRun, controls: Controls) -> RunSummary:
     cpu_start = time.process_time()
     run.execute()
     return controls.attribute_failure(run.summary(cpu_start, tell=True))
+
+
+def _align_restart_order(lab: LabExecutor, simulated: ClusterView) -> None:
+    """Set deletion costs, so that a rollout restarts the members in the same order as in the ``simulated`` cluster.
+
+    The order otherwise depends on when each pod became Ready. A fault that is meant for a running member could then hit
+    the member that is restarting.
+    """
+    view = lab.view()
+    if not rollout_order.has_deletion_cost(view):
+        return
+    pods = sorted(simulated.pods_of(CENTRAL), key=lambda pod: rollout_order.deletion_sort_key(simulated, pod))
+    for cost, pod in enumerate(pods, 1):
+        if (real_pod := view.central_pod(pod.node or "")) is not None:
+            lab.annotate_pod(real_pod.name, rollout_order.DELETION_COST, str(cost))
 
 
 def _find_leaders(view: ClusterView) -> dict[Database, str]:

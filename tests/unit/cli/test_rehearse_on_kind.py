@@ -147,6 +147,23 @@ def test_rehearse_gives_lab_same_leader_as_prediction(monkeypatch) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("newest", ["fake-worker", "fake-worker2"])
+def test_rehearse_restarts_pods_of_lab_in_same_order_as_prediction(newest: str, monkeypatch) -> None:
+    """Otherwise, a fault that is meant for a running member can hit the one that is restarting, and cost nothing."""
+
+    def restart_pod(lab: LabExecutor) -> None:
+        lab.sleep(600)
+        lab.delete_pod(lab.view().central_pod(newest).name)
+        lab.sleep(120)
+
+    substitute_kind(monkeypatch, prepare=restart_pod)
+    change = ("replace", FIRST_NODE, "--with", "kube-ovn-control-plane4")
+    (case,) = read_cases(rehearse(*change, "--at", "20:tolerance=0:pause@kube-ovn-control-plane3", "-o", "json"))
+    for run in (case["predicted"], case["actual"]):
+        assert any("nb lost quorum" in event["what"] for event in run["story"])
+
+
+@pytest.mark.slow
 def test_rehearse_notes_different_target_role_if_leadership_cannot_be_moved(monkeypatch) -> None:
     def pin_other_leaders(lab: LabExecutor) -> None:
         for database in Database:
