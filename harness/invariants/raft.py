@@ -32,7 +32,8 @@ class ElectionSafety(Invariant):
                 leader for _, leader in view.leaders(database) if leader.server_id not in self.context.rivals
             ):
                 first = self._first_leaders.setdefault((database, status.cluster_id, status.term), status.server_id)
-                if first != status.server_id:
+                # If only the followers report the leader, its ID has just four digits.
+                if not first.startswith(status.server_id) and not status.server_id.startswith(first):
                     self._report_two_leaders(database, status.term, first, status.server_id)
 
     def _report_two_leaders(self, database: Database, term: int, first: str, second: str) -> None:

@@ -146,6 +146,18 @@ def test_two_leaders_of_same_term_in_successive_views_violate_election_safety() 
     assert [v.invariant for v in monitor.violations] == ["S1"]
 
 
+@pytest.mark.parametrize("is_short_first", [False, True])
+def test_leader_that_only_followers_report_does_not_violate_election_safety(is_short_first: bool) -> None:
+    """Followers show only the first four digits of the leader's server ID."""
+    view = healthy(3).view()
+    node, status = view.leader(Database.NB)
+    short_view = healthy(3).tell(Database.NB, node, server_id=status.server_id[:4]).view()
+    monitor = Monitor((ElectionSafety,))
+    for observed in (short_view, view) if is_short_first else (view, short_view):
+        monitor.observe(observed)
+    assert monitor.violations == []
+
+
 def test_leader_of_same_term_in_other_cluster_does_not_violate_election_safety() -> None:
     monitor = Monitor((ElectionSafety,))
     monitor.observe(healthy(3).view())
