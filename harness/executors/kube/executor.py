@@ -83,6 +83,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._rolling = False
         self._unresponsive: set[tuple[str, Database]] = set()
         self._response_time = 0.0
+        self._responded_at = 0.0
         self._last_reports: dict[tuple[str, Database], Report] = {}
         self._list_cache: big_cluster.LargeClusterCache | None = None
         self._tracked_nodes: set[str] = set()
@@ -166,7 +167,8 @@ class KubernetesExecutor(ClusterExecutor):
 
     def view(self) -> ClusterView:
         view = super().view()  # The servers respond at different times, so their reports must be reconciled.
-        view = replace(view, reports=resolve_poll(view.reports, view.nodes))
+        # A frozen server responds only when it continues. Dating that response back would hide the outage.
+        view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))
         with_leader = [
             {node for node, status in view.statuses(db) if status.has_leader and view.leader(db)} for db in DATABASES
         ]
@@ -233,7 +235,8 @@ class KubernetesExecutor(ClusterExecutor):
             if result.is_outcome_unknown:
                 timed_out.add(key)
             elif not timed_out:
-                self._response_time = self.now() - started
+                self._responded_at = self.now()
+                self._response_time = self._responded_at - started
             reuse_report = result.is_outcome_unknown and self._rolling and key in self._last_reports
             latest[key] = self._last_reports[key] if reuse_report else ovsdb_commands.to_report(node, key[1], result)
         self._last_reports, self._unresponsive = latest, timed_out & unresponsive if self._rolling else timed_out

@@ -318,6 +318,23 @@ def test_timeout_for_unresponsive_server_grows_with_response_time_of_others(lab,
     assert (scripted.timing.election, scripted.timing.restart) == (9, 60)
 
 
+@pytest.mark.parametrize(("has_responded", "delay"), [(True, 20.0), (False, 0.0)])
+def test_view_has_time_of_late_response_but_not_of_timeout(lab, scripted, has_responded, delay):
+    response = ExecResult(ExecOutcome.NONZERO, 1, b"", b"no")
+    frozen_pod, started = lab.view().central_pod(C).name, scripted.now()
+
+    def wait_for_frozen_pod():
+        lab.sleep(max(0.0, started + 20.0 - scripted.now()))
+        return response if has_responded else TIMEOUT
+
+    def job(_api, place, _command, _seconds):
+        return SimpleNamespace(result=wait_for_frozen_pod if place.pod == frozen_pod else lambda: response)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ovsdb_commands, "ExecJob", job)
+        assert scripted.view().at == pytest.approx(started + delay)
+
+
 def test_server_that_times_out_on_first_query_is_unresponsive_during_rollout(scripted, commands):
     scripted.pause(CENTRAL)
     scripted.set_env("Deployment", CENTRAL, "OTHER", "1")
