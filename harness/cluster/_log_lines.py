@@ -168,6 +168,11 @@ _TRANSIENT = re.compile(
 """Phrases that show a closed connection, an election, a stopping process, or a server that is starting or joining."""
 _STATISTICS = re.compile(r"\|(?:timeval|coverage|memory)\|WARN\|")
 """The warnings that follow a slow poll interval."""
+_STALE_DESCRIPTOR = re.compile(r"\(log_fsync\d+\)\|WARN\|fsync failed \((?:Bad file descriptor|Invalid argument)\)")
+"""A harmless race in a compaction, which closes the old file before it stops the thread that syncs it.
+
+See ``ovsdb_log_replace_commit`` in ovsdb/log.c. A failing disk causes other errors.
+"""
 _FAILURE = re.compile(
     r"\b(?:error|fail(?:ed|ure)|fatal|panic|denied|cannot|killed|aborted|core dumped|segmentation fault)\b",
     re.IGNORECASE,
@@ -205,7 +210,7 @@ def _rate(text: str) -> Severity:
     else:
         severity = Severity.ERROR if _FAILURE.search(text) else Severity.WARNING
     is_fatal = level is not None and (level["ovs"] == "EMER" or level["klog"] == "F")
-    if not is_fatal and (_TRANSIENT.search(text) or _STATISTICS.search(text)):
+    if not is_fatal and any(pattern.search(text) for pattern in (_TRANSIENT, _STATISTICS, _STALE_DESCRIPTOR)):
         return min(severity, Severity.TRANSIENT)
     return severity
 

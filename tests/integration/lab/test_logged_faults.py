@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL
+from harness.cluster._log_lines import Severity, parse_log_line
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
@@ -50,6 +51,19 @@ def test_status_quotes_unknown_error_of_crashing_pods(tmp_path: Path) -> None:
     assert lines[1] == "cause unknown", lines
     assert lines[2].startswith("evidence: ")
     assert lines[2].endswith("88 Bus error")
+
+
+@pytest.mark.parametrize(
+    ("error", "severity"),
+    [
+        ("Invalid argument", Severity.TRANSIENT),
+        ("Bad file descriptor", Severity.TRANSIENT),
+        ("Input/output error", Severity.WARNING),
+    ],
+)
+def test_failed_fsync_is_routine_only_if_compaction_has_closed_file(error: str, severity: Severity) -> None:
+    line = f"2031-05-04T12:00:00.000Z|00001|ovsdb_log(log_fsync3)|WARN|fsync failed ({error})"
+    assert parse_log_line(line).severity is severity
 
 
 @pytest.mark.usefixtures("real_ovsdb")
