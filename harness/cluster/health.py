@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
+from harness.cluster._symptom import with_symptom
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG
 from harness.cluster.problem_tags import ForeignServer, NoLeader, ProblemKind, StaleMembers, Unresponsive
@@ -23,11 +24,7 @@ MAX_LAG = 16
 With a busy client, this many entries can be in the process of being replicated.
 """
 CHANGE_PENDING = "membership change pending"
-"""The phrase for a pending membership change.
-
-Code searches error messages for this phrase. It cannot use ``ProblemKind.CHANGE_PENDING``, because that tag is lost
-when the problem is quoted in another message.
-"""
+"""The phrase for a pending membership change. To detect that problem, use ``ProblemKind.CHANGE_PENDING``."""
 
 
 def majority(members: int) -> int:
@@ -152,21 +149,22 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
         departing = [pair for pair in rival_leaders(view, database) if host_of(pair[1].address) in ignore]
         leaders = [pair for pair in leaders if pair not in departing]
     if not leaders:
-        return [tag(f"{database} has no leader", NoLeader(database))]
+        return [tag(with_symptom(f"{database} has no leader", "no leader"), NoLeader(database))]
     if len(leaders) > 1:
         claims = ", ".join(f"{node} (term {status.term})" for node, status in leaders)
-        return [f"{database}: more than one server claims to be the leader: {claims}"]
+        return [with_symptom(f"{database}: more than one server claims to be the leader: {claims}", "several leaders")]
     node, leader = leaders[0]
     if view.leader_is_derived(database):
-        return [f"the status of the {database} leader on {node} is missing; only a follower reports it as leader"]
+        text = f"the status of the {database} leader on {node} is missing; only a follower reports it as leader"
+        return [with_symptom(text, "leader not queried", node)]
     messages = []
     if not leader.own_term_committed:
         uncommitted = count_noun(leader.uncommitted, "uncommitted entry", "uncommitted entries")
-        messages.append(
-            f"{database} leader on {node} has not committed an entry in its current term yet ({uncommitted})"
-        )
+        text = f"{database} leader on {node} has not committed an entry in its current term yet ({uncommitted})"
+        messages.append(with_symptom(text, "term not committed", node))
     if leader.change_pending:
-        messages.append(tag(f"{database} leader on {node} has a {CHANGE_PENDING}", ProblemKind.CHANGE_PENDING))
+        text = with_symptom(f"{database} leader on {node} has a {CHANGE_PENDING}", "change pending", node)
+        messages.append(tag(text, ProblemKind.CHANGE_PENDING))
     return messages
 
 
@@ -177,14 +175,12 @@ def duplicate_hosts(view: ClusterView, database: Database) -> dict[str, int]:
 
 def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
     """Return a problem message for each of the :func:`duplicate_hosts` that is not in ``ignore``."""
-    return [
-        tag(
-            f"{database} has {count} servers configured at {host}, and all but one are stale members",
-            StaleMembers(host),
-        )
-        for host, count in duplicate_hosts(view, database).items()
-        if host not in ignore
-    ]
+    messages = []
+    for host, count in duplicate_hosts(view, database).items():
+        if host not in ignore:
+            text = f"{database} has {count} servers configured at {host}, and all but one are stale members"
+            messages.append(tag(with_symptom(text, "stale member", host), StaleMembers(host)))
+    return messages
 
 
 def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
@@ -193,16 +189,13 @@ def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str
     Servers on the hosts in ``ignore`` are skipped. :func:`server_problems` performs this check for members.
     """
     here = {entry.sid4 for entry in members(view, database)}
-    return [
-        tag(
-            f"{database} server {status.server_id[:4]} on {node} belongs to another cluster ({status.cluster_id})",
-            ForeignServer(status.server_id[:4]),
-        )
-        for node, status in view.statuses(database)
-        if is_foreign(view, database, status)
-        and status.server_id[:4] not in here
-        and host_of(status.address) not in ignore
-    ]
+    messages = []
+    for node, status in view.statuses(database):
+        sid4 = status.server_id[:4]
+        if is_foreign(view, database, status) and sid4 not in here and host_of(status.address) not in ignore:
+            text = f"{database} server {sid4} on {node} belongs to another cluster ({status.cluster_id})"
+            messages.append(tag(with_symptom(text, "foreign server", node), ForeignServer(sid4)))
+    return messages
 
 
 def server_problems(view: ClusterView, database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
@@ -217,23 +210,30 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
     status = next((s for s in matching if host_of(s.address) == host), None)
     if status is None:
         is_unqueried = view.leader_is_derived(database) and view.report(database, view.name_at(host)) is None
-        return (
-            []
-            if is_unqueried
-            else [tag(f"{database} server {entry.sid4} at {host} does not respond", Unresponsive(host))]
-        )
+        if is_unqueried:
+            return []
+        return [tag(_describe_server(database, entry, "does not respond", "unresponsive"), Unresponsive(host))]
     if not status.is_member:
-        return [f"{database} server {entry.sid4} at {host} is not an active member: its status is {status.status!r}"]
+        text = f"is not an active member: its status is {status.status!r}"
+        return [_describe_server(database, entry, text, f"status {status.status}")]
     if is_terminating(view, host):
-        return [f"{database} server {entry.sid4} at {host} is about to stop: its pod is being deleted"]
+        return [_describe_server(database, entry, "is about to stop: its pod is being deleted", "terminating")]
     if status.cluster_id != leader.cluster_id:
-        return [f"{database} server {entry.sid4} at {host} belongs to another cluster ({status.cluster_id})"]
+        text = f"belongs to another cluster ({status.cluster_id})"
+        return [_describe_server(database, entry, text, "foreign member")]
     follows_other = not status.is_leader and status.leader != leader.nickname
     if follows_other and all(status.leader != rival.nickname for _, rival in rival_leaders(view, database)):
-        return [f"{database} server {entry.sid4} at {host} does not follow the leader {leader.nickname}"]
+        return [_describe_server(database, entry, f"does not follow the leader {leader.nickname}", "other leader")]
     if {s.sid4 for s in status.servers} != {s.sid4 for s in leader.servers}:
-        return [f"{database} server {entry.sid4} at {host} has not received the leader's configuration yet"]
+        text = "has not received the leader's configuration yet"
+        return [_describe_server(database, entry, text, "outdated configuration")]
     return lag_problems(database, entry, leader)
+
+
+def _describe_server(database: Database, entry: ServerEntry, text: str, symptom: str) -> str:
+    """Return the message that the configured server ``entry`` has the problem ``text``."""
+    host = host_of(entry.address)
+    return with_symptom(f"{database} server {entry.sid4} at {host} {text}", symptom, host)
 
 
 def unconnected_followers(view: ClusterView, database: Database) -> list[tuple[MemberStatus, MemberStatus]]:
@@ -257,7 +257,9 @@ def connection_problems(view: ClusterView, database: Database, ignore: Iterable[
         (host_of(first.address), host_of(second.address)) for first, second in unconnected_followers(view, database)
     ]
     return [
-        f"{database} servers at {first} and {second} cannot connect to each other"
+        with_symptom(
+            f"{database} servers at {first} and {second} cannot connect to each other", "unconnected", first, second
+        )
         for first, second in pairs
         if not {first, second}.intersection(ignore)
     ]
@@ -278,7 +280,7 @@ def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -
         return []  # The match index is unknown if the leader was not queried.
     behind = leader.log_end - 1 - entry.match_index
     if behind > MAX_LAG:
-        return [f"{database} server {entry.sid4} at {host_of(entry.address)} {LOG_LAG.format(count=behind)}"]
+        return [_describe_server(database, entry, LOG_LAG.format(count=behind), "lagging")]
     return []
 
 

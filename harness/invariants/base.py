@@ -129,7 +129,7 @@ class Invariant:
 
     def report_server_violation(self, server: ServerHistory, text: str) -> None:
         """Report a violation by ``server``, prefixing ``text`` with the server's name."""
-        self.report_violation(f"{server.display_name} {text}", server.database)
+        self.report_violation(keep_tags(f"{server.display_name} {text}", text), server.database)
 
     # -- Raft events ----------------------------------------------------------------------------------------------
 

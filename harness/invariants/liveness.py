@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
+from harness.cluster._symptom import QUOTED_ERROR, with_symptom
+from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
 from harness.cluster.problem_tags import ProblemKind
 from harness.invariants.actions import Ending
@@ -45,23 +47,26 @@ class Converged(Invariant):
         for database in DATABASES:
             if max(history.acknowledgement_times(database), default=-1.0) < faults_ended:
                 period = NO_WRITES_PERIOD.format(seconds=history.stopped - faults_ended)
-                problems.append(f"{database} acknowledged no writes {period} the last fault")
+                problems.append(with_symptom(f"{database} acknowledged no writes {period} the last fault", "no writes"))
         return problems
 
 
 def _convergence_problems(view: ClusterView, database: Database) -> list[str]:
     leaders = view.leaders(database)
-    if len(leaders) != 1:
+    if not leaders:
+        return [with_symptom(f"{database} has no leader", "no leader")]
+    if len(leaders) > 1:
         leader_list = ", ".join(f"{node} in term {status.term}" for node, status in leaders)
-        return [f"{database} has several leaders: {leader_list}" if leaders else f"{database} has no leader"]
+        return [with_symptom(f"{database} has several leaders: {leader_list}", "several leaders")]
     leader = leaders[0][1]
     problems = []
     for node, status in view.statuses(database):
         if status.is_member and not status.is_leader and status.leader != leader.nickname:
-            problems.append(f"{database} server on {node} follows {status.leader}, not {leader.nickname}")
+            text = f"{database} server on {node} follows {status.leader}, not {leader.nickname}"
+            problems.append(with_symptom(text, "other leader", node))
         elif status.is_member and leader.log_end - status.log_end > health.MAX_LAG:
             lag = LOG_LAG.format(count=leader.log_end - status.log_end)
-            problems.append(f"{database} server on {node} {lag}")
+            problems.append(with_symptom(f"{database} server on {node} {lag}", "lagging", node))
     return problems
 
 
@@ -91,7 +96,8 @@ class Terminates(Invariant):
         if last is None or last.how == "done":
             return []
         if last.how != "refused":
-            return [tag(f"the procedure did not finish ({last.how}): {last.reason}", ProblemKind.INCOMPLETE_RUN)]
+            text = f"the procedure did not finish ({last.how}): {last.reason}"
+            return [tag(text, ProblemKind.INCOMPLETE_RUN, QUOTED_ERROR)]
         leaderless = [database for database in DATABASES if end.view.leader(database) is None]
         return [f"the procedure was refused and left {database} with no leader" for database in leaderless]
 
@@ -118,28 +124,35 @@ class MembershipChangesFinish(Invariant):
             for node, status in view.statuses(database):
                 if status.status == "cluster member" and not status.adding and not status.removing:
                     continue
-                for change in pending_membership_changes(status):
+                for change, kind, host in _pending_changes(status):
                     key = database, node, change
                     since = self._since[key] = before.get(key, view.at)
                     if view.at - since > MAX_MEMBERSHIP_CHANGE_SECONDS:
-                        self.report_violation(
-                            f"{database} server on {node} has been {change} for over ten minutes", database
-                        )
+                        text = f"{database} server on {node} has been {change} for over ten minutes"
+                        self.report_violation(with_symptom(text, f"slow {kind}", node, host), database)
 
     def at_end(self, end: EndState) -> Iterable[str]:
         return [
-            f"{database} server on {node} is still {change}"
+            with_symptom(f"{database} server on {node} is still {change}", f"still {kind}", node, host)
             for database in DATABASES
             for node, status in end.view.statuses(database)
-            for change in pending_membership_changes(status)
+            for change, kind, host in _pending_changes(status)
         ]
 
 
 def pending_membership_changes(status: MemberStatus) -> list[str]:
     """Describe the server's unfinished membership changes: its own and, on a leader, those of other servers."""
-    changes = [status.status] if status.status in ("joining cluster", "leaving cluster") else []
-    changes += [f"adding {server.address}" for server in status.adding]
-    return changes + [f"removing {server.address}" for server in status.removing]
+    return [change for change, _, _ in _pending_changes(status)]
+
+
+def _pending_changes(status: MemberStatus) -> Iterator[tuple[str, str, str]]:
+    """Yield the description, the kind and the affected host of each unfinished membership change."""
+    if status.status in ("joining cluster", "leaving cluster"):
+        yield status.status, status.status, host_of(status.address)
+    for server in status.adding:
+        yield f"adding {server.address}", "adding", host_of(server.address)
+    for server in status.removing:
+        yield f"removing {server.address}", "removing", host_of(server.address)
 
 
 LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
 from harness.cluster._quorum import QuorumSample, sample_from_view
+from harness.cluster._symptom import with_symptom
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
@@ -94,7 +95,7 @@ class QuorumMargin(Invariant):
             if not standing.members or standing.margin < 0:
                 live = sum(1 for host in standing.members if host in standing.live)
                 counts = f"live members: {live} of {len(standing.members)}, required: {standing.needed}"
-                problems.append(f"{database} has no quorum ({counts})")
+                problems.append(with_symptom(f"{database} has no quorum ({counts})", "no quorum at the end"))
         return problems
 
 
@@ -360,13 +361,13 @@ class FilesAfterRemoval(Invariant):
             reachable = node is not None and node.ready
             if pod is not None and reachable and pod.phase == "Running":
                 text = f"pod {pod.name} is still running on the removed node {name}"
-                problems.append(tag(text, SetBy("scale", CENTRAL)))
+                problems.append(tag(with_symptom(text, "pod left", name), SetBy("scale", CENTRAL)))
             files = end.files.get(name)
             cleared_at = self._cleared.get(name)
             was_restored = cleared_at is not None and self.context.put_back.get(name, -1.0) >= cleared_at
             if reachable and not was_restored and files is not None and files.databases:
                 text = f"the removed node {name} still has {', '.join(files.databases)}"
-                problems.append(tag(text, SetBy("remove_directory", name)))
+                problems.append(tag(with_symptom(text, "files left", name), SetBy("remove_directory", name)))
         return problems
 
 
@@ -393,9 +394,8 @@ class JoinSource(Invariant):
             self.report_server_violation(server, f"tried to join through non-members only: {','.join(remotes)}")
         for sid, address in members.items():
             if address == server.address and sid != server.sid:
-                self.report_server_violation(
-                    server, f"tried to join at {address}, which the stale member {sid[:4]} still uses"
-                )
+                text = f"tried to join at {address}, which the stale member {sid[:4]} still uses"
+                self.report_server_violation(server, with_symptom(text, "address in use"))
 
 
 LEADERSHIP_ACTIONS = ("move_leadership", "kick")
@@ -453,9 +453,8 @@ class NewMemberVotes(Invariant):
             else []
         )
         if new_address in map(host_of, present) and not health.is_voter(act.view, act.database, new_address):
-            self.report_violation(
-                f"{act.database}: kick sent before the new member {new_address} became a voter", act.database
-            )
+            text = f"{act.database}: kick sent before the new member {new_address} became a voter"
+            self.report_violation(with_symptom(text, "early kick", new_address), act.database)
 
     def _record_interference(self, act: OperatorAction) -> None:
         """Record the time at which another actor restarted servers or changed the leader."""
@@ -471,9 +470,8 @@ class NewMemberVotes(Invariant):
         for database in DATABASES:
             if health.is_voter(ending.view, database, ending.comes) or self._is_exempt(ending, database):
                 continue
-            self.report_violation(
-                f"{database}: success was reported, but {ending.comes} is not a caught-up voter", database
-            )
+            text = f"{database}: success was reported, but {ending.comes} is not a caught-up voter"
+            self.report_violation(with_symptom(text, "not a voter", ending.comes), database)
 
     def _is_exempt(self, ending: Ending, database: Database) -> bool:
         """Check whether a fault or another actor explains why the new member, which was a voter, is not one now.
@@ -492,13 +490,15 @@ class NewMemberVotes(Invariant):
         return pair is None or pair[1].change_pending or not any(pod.ready for pod in pods)
 
 
-def _tag_mismatch(text: str, observed: Iterable[str], expected: Iterable[str]) -> str:
+def _tag_mismatch(text: str, subject: str, observed: Collection[str], expected: Collection[str]) -> str:
     """Return the violation message ``text`` with a :class:`ValueMismatch` attached as machine-readable metadata.
 
     The metadata holds the addresses that are in only one of ``observed`` and ``expected``. An empty address, from a pod
-    that has none yet, is ignored.
+    that has none yet, is ignored. The symptom names ``subject``, and says whether addresses are missing or unexpected.
     """
-    return tag(text, ValueMismatch(frozenset(host for host in {*observed} ^ {*expected} if host)))
+    missing, unexpected = {*expected} - {*observed}, {*observed} - {*expected}
+    text = with_symptom(text, f"{subject}: {len(missing)} missing, {len(unexpected)} unexpected")
+    return tag(text, ValueMismatch(frozenset(host for host in missing | unexpected if host)))
 
 
 class SameMembers(Invariant):
@@ -513,7 +513,7 @@ class SameMembers(Invariant):
             statuses = {host_of(status.address): status for _, status in end.view.statuses(database)}
             for host in expected:
                 if (status := statuses.get(host)) is None:
-                    yield f"{database} server at {host} is not responding"
+                    yield with_symptom(f"{database} server at {host} is not responding", "unresponsive", host)
                     continue
                 if (configured := sorted(host_of(server.address) for server in status.servers)) != expected:
                     text = (
@@ -521,9 +521,10 @@ class SameMembers(Invariant):
                     )
                     if set(expected) <= set(configured):
                         text = tag(text, SetBy("kick", database))
-                    yield _tag_mismatch(text, [host, *configured], expected)
+                    yield _tag_mismatch(text, "members", [host, *configured], expected)
                 if not status.is_member:
-                    yield f"{database} server at {host} is not a member (status: {status.status})"
+                    text = f"{database} server at {host} is not a member (status: {status.status})"
+                    yield with_symptom(text, f"status {status.status}", host)
 
 
 class AddressAgreement(Invariant):
@@ -558,10 +559,13 @@ class AddressAgreement(Invariant):
             listed = sorted(split_list(workload.env.get(variable, "")))
             if variable in workload.env and listed != expected:
                 text = f"{workload.ref} has {variable} {','.join(listed)}, expected {expected_text}"
-                problems.append(tag(_tag_mismatch(text, listed, expected), SetBy("set_env", workload.name)))
+                text = _tag_mismatch(text, workload.ref, listed, expected)
+                problems.append(tag(text, SetBy("set_env", workload.name)))
             elif outdated:
                 text = f"{workload.ref} has pods with outdated {variable} ({len(outdated)}, including {outdated[0]})"
-                problems.append(tag(text, SetBy("delete_pods", workload.app)))
+                problems.append(
+                    tag(with_symptom(text, f"{workload.ref}: outdated pods"), SetBy("delete_pods", workload.app))
+                )
         return problems
 
     def _check_placement(self, end: EndState, expected: list[str]) -> list[str]:
@@ -572,15 +576,16 @@ class AddressAgreement(Invariant):
         if labelled != expected:
             text = f"the labeled nodes are {','.join(labelled)}, expected {expected_text}"
             wrong_node = end.view.name_at(min({*labelled} ^ {*expected}, default=""))
-            problems.append(tag(_tag_mismatch(text, labelled, expected), SetBy("label_node", wrong_node)))
+            problems.append(tag(_tag_mismatch(text, "labels", labelled, expected), SetBy("label_node", wrong_node)))
         pods = [p for p in end.view.pods_of(CENTRAL) if not p.terminating and p.phase in ("Running", "Pending")]
         ready = sorted(pod.address or "" for pod in pods if pod.ready)
         if ready != expected:
             text = f"Ready ovn-central pods are at {','.join(ready)}, expected {expected_text}"
-            problems.append(_tag_mismatch(text, ready, expected))
+            problems.append(_tag_mismatch(text, "Ready pods", ready, expected))
         central = end.view.workload(CENTRAL)
         if central is not None and central.replicas != len(expected):
             text = f"{central.ref} has {central.replicas} replicas, expected {len(expected)}"
+            text = with_symptom(text, f"replicas: {central.replicas - len(expected):+}")
             problems.append(tag(text, ValueMismatch(), SetBy("scale", CENTRAL)))
         return problems
 
@@ -607,7 +612,8 @@ class Resumable(Invariant):
 
     def at_end(self, end: EndState) -> Iterable[str]:
         if self._was_interrupted and self._last not in ("done", "refused"):
-            return [f"rerunning the command did not finish the interrupted run (outcome: {self._last})"]
+            text = f"rerunning the command did not finish the interrupted run (outcome: {self._last})"
+            return [with_symptom(text, "not resumed")]
         return []
 
 
@@ -691,7 +697,7 @@ class NotVacuous(Invariant):
             ):
                 problems.append(f"{database} already had the requested members before the run")
             if end.history is not None and not end.history.acknowledged(database):
-                problems.append(f"{database} acknowledged no client writes during the run")
+                problems.append(with_symptom(f"{database} acknowledged no client writes during the run", "no writes"))
         return problems
 
     def _was_done_by_others(self, last: Ending, before: ClusterView) -> bool:
@@ -719,13 +725,14 @@ class RolloutRestored(Invariant):
         for workload in end.view.workloads:
             before = end.before.workload(workload.name) if end.before is not None else None
             if workload.paused and (before is None or not before.paused or before.min_ready_seconds == BRAKE):
-                text = f"{workload.ref} was left paused"
+                text = with_symptom(f"{workload.ref} was left paused", f"{workload.ref}: paused")
                 problems.append(tag(text, ProblemKind.LEFT_PAUSED, SetBy("pause", workload.name)))
             if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):
                 continue
             if workload.min_ready_seconds != before.min_ready_seconds:
                 previous = f"originally {before.min_ready_seconds}"
                 text = f"{workload.ref} was left with minReadySeconds {workload.min_ready_seconds} ({previous})"
+                text = with_symptom(text, f"{workload.ref}: minReadySeconds")
                 problems.append(tag(text, SetBy("patch_rollout", workload.name)))
         return problems
 

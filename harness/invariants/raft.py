@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster._symptom import with_symptom
 from harness.cluster.failure_templates import LOST_ROWS, READ_REGRESSION
 from harness.cluster.health import majority
 from harness.invariants.actions import Ending, OperatorAction
@@ -484,7 +485,8 @@ class OneClusterId(Invariant):
         if last is None or last.raft.cid in self.context.strangers or server.database in self._bootstrapped:
             return
         if last.raft.cid and server.raft.cid and last.raft is not server.raft:
-            self.report_server_violation(server, f"changed its cluster ID from {last.raft.cid} to {server.raft.cid}")
+            text = f"changed its cluster ID from {last.raft.cid} to {server.raft.cid}"
+            self.report_server_violation(server, with_symptom(text, "changed cluster ID"))
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
         others = [o for o in self.context.chronicle.replicas.values() if o.raft.cid not in self.context.strangers]
@@ -538,7 +540,8 @@ class OneBootstrap(Invariant):
         self._bootstrapped.add(act.database)
         running = [node for node, _ in act.view.statuses(act.database)]
         if running:
-            self.report_violation(f"{act.database} was bootstrapped again while it ran on {running[0]}", act.database)
+            text = f"{act.database} was bootstrapped again while it ran on {running[0]}"
+            self.report_violation(with_symptom(text, "bootstrap by operator"), act.database)
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
         if first or server.database in self._bootstrapped or server.raft.cid in self.context.strangers:
@@ -580,7 +583,7 @@ class NoLostWrite(Invariant):
 
     def at_end(self, end: EndState) -> Iterable[str]:
         if end.history is None:
-            return ["there is no client history to check"]
+            return [with_symptom("there is no client history to check", "no history")]
         problems = []
         for database in DATABASES:
             acknowledged = end.history.acknowledged(database, since=self.context.restored.get(database, 0.0))
@@ -659,7 +662,8 @@ class IndependentDatabases(Invariant):
             behind = next(database for database in DATABASES if not done[database])
             hosts = ",".join(members[behind]) or "none"
             other = next(database for database in DATABASES if done[database])
-            self.report_violation(f"success was reported, but only {other} changed ({behind} members: {hosts})", behind)
+            text = f"success was reported, but only {other} changed ({behind} members: {hosts})"
+            self.report_violation(with_symptom(text, "one database changed", *members[behind]), behind)
 
 
 RAFT: tuple[type[Invariant], ...] = (

@@ -30,11 +30,13 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from harness.cluster import ClusterView, Database
+from harness.cluster._symptom import QUOTED_ERROR, Symptom
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
+from harness.invariants import Violation
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
@@ -48,7 +50,7 @@ from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason, violated_invariants
-from harness.util.tagged_text import has_tag
+from harness.util.tagged_text import find_tag, has_tag
 
 READ_ONLY_PLAN = Plan("control", PlanVerb.LOOK, None, None, (ListPods(),), order="nothing is changed")
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
@@ -345,7 +347,29 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
         return False
     if summary.verdict is Verdict.UNSAFE and control.verdict is not Verdict.UNSAFE:
         return False
-    control_reasons = {normalize_reason(reason) for reason in control.reasons}
     violated = {*violated_invariants(control), Verdict.STUCK.value}
     violated |= {secondary for primary in violated for secondary in SECONDARY_VIOLATIONS.get(primary, ())}
-    return set(violated_invariants(summary)) <= violated and normalize_reason(summary.reasons[0]) in control_reasons
+    if not set(violated_invariants(summary)) <= violated:
+        return False
+    return any(_is_same_problem(summary.reasons[0], reason) for reason in control.reasons)
+
+
+def _is_same_problem(first: str, second: str) -> bool:
+    """Return whether two reasons have the same property and the same symptom.
+
+    An error of the procedure matches nothing, because a fault on an idle cluster cannot explain it.
+    """
+    if has_tag(first, QUOTED_ERROR):
+        return False
+    kinds = _problem_kind(first), _problem_kind(second)
+    if None in kinds:  # Only a reason that a caller wrote or read from a file has no tags.
+        return normalize_reason(first) == normalize_reason(second)
+    return kinds[0] == kinds[1]
+
+
+def _problem_kind(reason: str) -> tuple[str, str] | None:
+    """Return the property ID and the symptom's name, either of which can be empty. Return None if both are unknown."""
+    violation, symptom = find_tag(reason, Violation), find_tag(reason, Symptom)
+    if violation is None and symptom is None:
+        return None
+    return violation.invariant if violation else "", symptom.name if symptom else ""

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import fields, replace
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView
+from harness.cluster._symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
@@ -22,6 +23,7 @@ from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
+from harness.util.tagged_text import tag
 
 CONVERGENCE_TIMEOUT = 600.0
 """The simulated seconds within which the cluster must become healthy after all faults have ended."""
@@ -143,10 +145,10 @@ class Oracle:
         # In any other situation, a refused command passes as long as both databases have quorum. The cluster still
         # works, and the error message tells the operator what to fix.
         if self._last == "refused" and tolerance >= 0 and not must_finish:
-            suffix = (
-                f" (partially applied; both databases have quorum; failures tolerated: {tolerance})" * self._changed
-            )
-            return Verdict.REFUSED, (self.reason + suffix,)
+            reason = self.reason
+            if self._changed:
+                reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
+            return Verdict.REFUSED, (reason,)
         problems = partial_heal.problems(end.view, self.unhealed_nodes) or _format_violations(
             self._end_state_violations(end, history)
         )
@@ -184,12 +186,16 @@ class Oracle:
         except NothingToDo:
             return []
         except BadInput as error:
-            return [Violation("P10", f"rerunning the completed command fails: {error}")]
-        title = self._first_lasting_change(steps, self._lab.view())
-        return [Violation("P10", f"rerunning the completed command would repeat a step: {title}")] if title else []
+            return [Violation("P10", tag(f"rerunning the completed command fails: {error}", QUOTED_ERROR))]
+        if (step := self._first_lasting_change(steps, self._lab.view())) is None:
+            return []
+        arguments = (getattr(step, field.name) for field in fields(step))
+        nodes = [argument for argument in arguments if isinstance(argument, str)]
+        text = f"rerunning the completed command would repeat a step: {step.title}"
+        return [Violation("P10", with_symptom(text, f"repeats {type(step).__name__}", *nodes))]
 
-    def _first_lasting_change(self, steps: Sequence[Step], view: ClusterView) -> str:
-        """Return the title of the first step that would make a lasting change, or "" if there is none.
+    def _first_lasting_change(self, steps: Sequence[Step], view: ClusterView) -> Step | None:
+        """Return the first step that would make a lasting change, or None.
 
         A plan with fixed steps cannot adapt to the cluster. It makes no lasting change if it refuses to start, and
         steps that later steps undo are ignored.
@@ -199,11 +205,11 @@ class Oracle:
             if step.idle(view, self._lab.files):
                 continue
             if is_fixed_plan and not has_started and step.blocked(view) is not None:
-                return ""
+                return None
             has_started = True
             if not (is_fixed_plan and any(step.undo(view) in later.commands(view) for later in steps[number:])):
-                return step.title
-        return ""
+                return step
+        return None
 
     def _read_end_state(self, history: History | None) -> EndState:
         view = self._lab.view()

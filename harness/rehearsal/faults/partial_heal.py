@@ -8,17 +8,18 @@ become healthy on their own (TigerBeetle's VOPR: "liveness on a core").
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import DATABASES, ClusterView, Database, Node, health
+from harness.cluster._symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
-from harness.cluster.problem_tags import ValueMismatch
+from harness.cluster.problem_tags import ProblemKind, ValueMismatch
 from harness.invariants import Violation
-from harness.util.tagged_text import find_tag, tag
+from harness.util.tagged_text import find_tag, has_tag, tag
 
 BROKEN_NODES_CHOICE = "core: left broken"
 """The name of the random choice that selects the nodes to leave broken.
@@ -109,17 +110,38 @@ def explain_problems(view: ClusterView, left: Sequence[str], newcomer: str, word
 
 
 def _responsible_node(view: ClusterView, unhealed: Sequence[str], new_node: str, problem: str) -> str:
+    """Return the name of the node in ``unhealed`` that explains ``problem``, or "" if none does."""
     nodes = [node for node in view.nodes if node.name in unhealed]
     # A wrong address list is explained only if every address that differs belongs to a broken node.
     if (mismatch := find_tag(problem, ValueMismatch)) is not None:
-        differing = mismatch.hosts
-        return (
-            next((n.name for n in nodes if n.address in differing), "")
-            if differing <= {n.address for n in nodes}
-            else ""
-        )
-    if health.CHANGE_PENDING in problem and new_node in unhealed:
+        if not mismatch.hosts <= {node.address for node in nodes}:
+            return ""
+        return _first_name(nodes, mismatch.hosts)
+    if new_node in unhealed and has_tag(problem, ProblemKind.CHANGE_PENDING):
         return new_node
-    addresses = find_addresses(problem)
-    named = [node for node in nodes if re.search(rf"(?<![\w.-]){re.escape(node.name)}(?![\w-]|\.\d)", problem)]
-    return next((node.name for node in nodes if node in named or node.address in addresses), "")
+    symptom = find_tag(problem, Symptom)
+    if symptom == QUOTED_ERROR:
+        return _node_in_error(nodes, problem)
+    if symptom is not None:
+        return _first_name(nodes, symptom.nodes)
+    if find_tag(problem, Violation) is not None:
+        return ""
+    # The remaining messages have no tags, because a caller of explain_problems wrote them or read them from a file.
+    if new_node in unhealed and health.CHANGE_PENDING in problem:
+        return new_node
+    return _node_in_error(nodes, problem)
+
+
+def _first_name(nodes: Sequence[Node], identifiers: Collection[str]) -> str:
+    """Return the name of the first node whose name or address is in ``identifiers``, or ""."""
+    return next((node.name for node in nodes if node.name in identifiers or node.address in identifiers), "")
+
+
+def _node_in_error(nodes: Sequence[Node], error: str) -> str:
+    """Return the name of the first node whose name or address appears in a procedure's ``error``, or "".
+
+    A procedure may stop because of a broken node, but it must tell the operator which one. The error is therefore
+    checked as the operator reads it. Its wording does not matter, and it can come from a user's script.
+    """
+    names = [node.name for node in nodes if re.search(rf"(?<![\w.-]){re.escape(node.name)}(?![\w-]|\.\d)", error)]
+    return _first_name(nodes, {*names, *find_addresses(error)})

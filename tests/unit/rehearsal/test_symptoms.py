@@ -1,0 +1,104 @@
+"""Tests that partial healing and control runs read a problem's symptom, and not the text of its message."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from harness import executors
+from harness.cluster import Database, health
+from harness.cluster._symptom import QUOTED_ERROR, Symptom, with_symptom
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.spec import ClusterSpec
+from harness.invariants import Violation
+from harness.rehearsal import single_run
+from harness.rehearsal.control_run import idle_cluster_case, is_same_failure
+from harness.rehearsal.faults import partial_heal
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.util.tagged_text import find_tag, keep_tags, tag
+
+SPEC = ClusterSpec(members=3, spares=1)
+FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
+SECOND_ADDRESS = SPEC.addresses()[1]
+CASE = idle_cluster_case(SPEC, "wipe", SECOND)
+
+
+@pytest.fixture(scope="module")
+def view():
+    with closing(executors.create("sim", SPEC)) as lab:
+        return lab.view()
+
+
+def failed(*reasons):
+    return RunSummary(CASE, Verdict.STUCK, reasons, (), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
+
+
+def violation(property_id, text):
+    return str(Violation(property_id, text))
+
+
+def is_explained(view, broken, problem):
+    return bool(partial_heal.explain_problems(view, (broken,), SPARE, (problem,)))
+
+
+@pytest.mark.parametrize("node", [SECOND, SECOND_ADDRESS])
+def test_broken_node_explains_problem_whose_text_does_not_name_it(view, node):
+    problem = violation("P8", with_symptom("a server is down", "unresponsive", node))
+    assert is_explained(view, SECOND, problem)
+    assert not is_explained(view, THIRD, problem)
+
+
+@pytest.mark.parametrize("text", [f"it is unlike {SECOND}", with_symptom(f"it is unlike {SECOND}", "lagging", THIRD)])
+def test_broken_node_does_not_explain_violation_that_only_mentions_it(view, text):
+    assert not is_explained(view, SECOND, violation("L1", text))
+
+
+def test_broken_new_node_explains_pending_change_in_any_wording(view):
+    problem = tag(with_symptom("the leader is busy", "change pending", FIRST), ProblemKind.CHANGE_PENDING)
+    assert is_explained(view, SPARE, problem)
+    assert not is_explained(view, SECOND, problem)
+    assert not is_explained(view, SPARE, with_symptom(health.CHANGE_PENDING, "lagging", FIRST))
+
+
+def test_error_of_procedure_is_explained_only_if_it_names_broken_node(view):
+    assert is_explained(view, SECOND, violation("L2", tag(f"ssh: {SECOND_ADDRESS}: no route", QUOTED_ERROR)))
+    assert not is_explained(view, SECOND, violation("L2", tag("ssh: no route", QUOTED_ERROR)))
+
+
+def test_same_failure_survives_rewording_of_real_reasons():
+    control = single_run.run(CASE)
+    assert control.verdict is Verdict.STUCK
+    reworded = replace(control, reasons=tuple(keep_tags("other words", reason) for reason in control.reasons))
+    assert is_same_failure(reworded, control)
+
+
+def test_same_text_with_another_symptom_or_property_is_different_failure():
+    labels = violation("P9", with_symptom("wrong", "labels"))
+    assert is_same_failure(failed(labels), failed(labels))
+    assert not is_same_failure(failed(labels), failed(violation("P9", with_symptom("wrong", "replicas"))))
+    other_property = violation("P8", with_symptom("wrong", "labels"))
+    assert not is_same_failure(failed(labels), failed(other_property, violation("P9", "wrong")))
+
+
+def test_control_run_never_explains_error_of_procedure():
+    unfinished = failed(violation("L2", tag("timed out", QUOTED_ERROR)))
+    assert not is_same_failure(unfinished, unfinished)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "expected"),
+    [
+        ((SECOND,), Symptom("unresponsive", frozenset({SECOND_ADDRESS}))),
+        ((FIRST, SECOND), Symptom("no leader")),
+    ],
+)
+def test_health_problem_has_symptom_with_affected_host(nodes, expected):
+    with closing(executors.create("sim", SPEC)) as lab:
+        for node in nodes:
+            lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        lab.sleep(30.0)
+        problems = health.problems(lab.view(), Database.NB)
+    assert [find_tag(problem, Symptom) for problem in problems] == [expected]
