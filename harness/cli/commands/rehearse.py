@@ -44,10 +44,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
 from harness.operations.replan import rehearsal_advice
-from harness.procedures.plan import Plan, is_python_procedure, load
+from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
-from harness.rehearsal._old_files import faulty_nodes
+from harness.rehearsal._fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
@@ -60,7 +60,6 @@ from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
-from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.util.signals import block_signals
 
 if TYPE_CHECKING:
@@ -534,15 +533,13 @@ def _run_once(
     fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
-    if summary.stall_explanation is not None and case.wanted.verb in MEMBERSHIP_VERBS and not case.wanted.accept_stall:
+    if summary.stall_explanation is not None and has_unaccepted_stall(summary):
         print_message("note: the run passed, but its write stall would fail the gate (L2)")
         for line in summary.stall_explanation.lines():
             print_message(line)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
-    is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
-    must_complete = is_python_procedure(case.wanted.procedure) or summary.case.export is not None
-    if summary.verdict is single_run.Verdict.REFUSED and is_fault_free and must_complete:
+    if is_unacceptable_refusal(summary):
         subject = "a Python procedure" if summary.case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)

@@ -1,0 +1,22 @@
+"""The rules that a fault-free run must satisfy in addition to having a passing verdict."""
+
+from __future__ import annotations
+
+from harness.procedures.plan import is_python_procedure
+from harness.rehearsal._old_files import faulty_nodes
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.runner.runner import MEMBERSHIP_VERBS
+
+
+def has_unaccepted_stall(summary: RunSummary) -> bool:
+    """Return whether a membership change exceeded the gate's limit on write stalls without ``--accept-stall``."""
+    request = summary.case.wanted
+    return summary.stall_explanation is not None and request.verb in MEMBERSHIP_VERBS and not request.accept_stall
+
+
+def is_unacceptable_refusal(summary: RunSummary) -> bool:
+    """Return whether a Python procedure or an export refused to run although the cluster had no fault."""
+    case = summary.case
+    is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
+    must_complete = is_python_procedure(case.wanted.procedure) or case.export is not None
+    return summary.verdict is Verdict.REFUSED and is_fault_free and must_complete
