@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import campaign as rehearse
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.estimate import Estimate
 from harness.report.rehearsal_text import replay_command
@@ -38,6 +40,14 @@ def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPat
 def test_replay_command_keeps_file_name_with_spaces() -> None:
     case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1))
     assert shlex.split(replay_command(case, rehearse.ReplayArguments("my plan.md")))[2] == "my plan.md"
+
+
+@pytest.mark.slow
+def test_replay_command_repeats_run_with_ovs_batch_size() -> None:
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE, at_once=3), ClusterSpec(spares=1))
+    command = shlex.split(replay_command(case, rehearse.ReplayArguments(f"remove {OLD_NODE}")))
+    replayed = json.loads(ovnswap(*command[1:], "-o", "json").stdout)
+    assert replayed["digest"] == single_run.run(case).digest
 
 
 def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
