@@ -181,7 +181,14 @@ def open_sandbox(folder: Path, command: Sequence[str], visible_paths: Sequence[s
         enter = [base_python_path(), "-IS", "/lab/inside/enter.py", str(child_end.fileno()), f"{API_PORT},{CLOCK_PORT}"]
         argv = [*_base_command(), *inside, *visible_paths, "--", *enter, *command]
         process = subprocess.Popen(
-            argv, env={}, pass_fds=[child_end.fileno()], stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            argv,
+            env={},
+            pass_fds=[child_end.fileno()],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            # A signal to our process group must not end the script, because that run would count as a failure.
+            start_new_session=True,
         )
         child_end.close()
         try:
