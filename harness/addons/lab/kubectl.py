@@ -12,6 +12,7 @@ import math
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any, NamedTuple
 
 from fake_kube import resources
@@ -34,7 +35,10 @@ _VALUE_OPTIONS = (
     *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),
     *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets", "pod-selector"),
 )
-_FLAG_OPTIONS = ("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data")
+_FLAG_OPTIONS = (
+    *("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data"),
+    "ignore-not-found",
+)
 PATCH_CONTENT_TYPES = {"json": JSON_PATCH, "merge": MERGE_PATCH_TYPE, "strategic": STRATEGIC_MERGE_PATCH_TYPE}
 _LABEL_VALUE_PATTERN = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _DURATION_PATTERN = re.compile(r"(\d+)(s|m|h)")
@@ -152,6 +156,7 @@ class InProcessKubectl:
             "scale": self._scale,
             "set": self._set_env,
             "uncordon": self._cordon,
+            "version": self._version,
             "wait": self._wait,
         }
 
@@ -169,6 +174,15 @@ class InProcessKubectl:
             raise NeedsRealKubectl
 
     # -- reads --------------------------------------------------------------------------------------------------------
+
+    async def _version(self, args: KubectlArguments) -> KubectlResult:
+        self._fall_back_if()  # Only the real kubectl knows its own version.
+        args.allow_only()
+        if args.names[1:]:
+            raise NeedsRealKubectl
+        self._objects.clock.begin_request()
+        version = "v{}.{}.0".format(*self._objects.release)
+        return _success_result(f"Client Version: {version}\nServer Version: {version}\n")
 
     async def _get(self, args: KubectlArguments) -> KubectlResult:
         args.allow_only("selector", "field-selector", "output", "all-namespaces", "no-headers")
@@ -429,7 +443,7 @@ class InProcessKubectl:
 
     async def _delete(self, args: KubectlArguments) -> KubectlResult:
         """Delete pods or nodes, by name or selector."""
-        args.allow_only("selector", "wait", "field-selector", "timeout")
+        args.allow_only("selector", "wait", "field-selector", "timeout", "ignore-not-found")
         targets = self._resolve_targets(args)
         self._fall_back_if(
             args.options.keys() & {"field-selector", "timeout"}
@@ -444,22 +458,35 @@ class InProcessKubectl:
         waits, seconds = args.options.get("wait", "true"), _parse_duration(args.options.get("timeout", "0s"))
         if waits not in ("true", "false") or seconds is None:
             raise NeedsRealKubectl
-        for target in targets:
-            request = self._change_log.record_request(f"DELETE {target.path}", f"kubectl {args.names[0]}")
-            self._requests.delete(target, None, _response_options({}))
-            self._change_log.after_change(request)
-        for target in targets if waits == "true" else ():
+        if not targets:
+            return _success_result(_NO_RESOURCES)
+        deleted = [target for target in targets if self._send_delete(target, args)]
+        for target in deleted if waits == "true" else ():
             if not await self._wait_for_state(target, seconds or DEFAULT_TIMEOUT, lambda item: item is None):
                 return KubectlResult(1, err=b"error: timed out waiting for the condition\n")
-        return _success_result(
-            "".join(f'{deleted.resource.kind.lower()} "{deleted.name}" deleted\n' for deleted in targets)
-            or _NO_RESOURCES
-        )
+        lines = [f'{target.resource.kind.lower()} "{target.name}" deleted\n' for target in deleted]
+        return _success_result("".join(lines))
+
+    def _send_delete(self, target: RequestTarget, args: KubectlArguments) -> bool:
+        """Delete an object. Return False if it does not exist and ``--ignore-not-found`` is set."""
+        request = self._change_log.record_request(f"DELETE {target.path}", f"kubectl {args.names[0]}")
+        try:
+            self._requests.delete(target, None, _response_options({}))
+        except Refusal as refusal:
+            if refusal.code != HTTPStatus.NOT_FOUND or "ignore-not-found" not in args.options:
+                raise
+            self._change_log.after_change(request)
+            return False
+        self._change_log.after_change(request)
+        return True
 
     # -- waits --------------------------------------------------------------------------------------------------------
 
     def _resolve_targets(self, args: KubectlArguments) -> list[RequestTarget]:
-        """Resolve ``KIND NAME...``, ``KIND/NAME`` or ``KIND`` with a selector, and check that each object exists."""
+        """Resolve ``KIND NAME...``, ``KIND/NAME`` or ``KIND`` with a selector, and check that each object exists.
+
+        With ``--ignore-not-found``, skip that check, because kubectl sends its request anyway.
+        """
         resource, name, extra = parse_resource(args.names[1:])
         names = [entry.removeprefix(args.names[1].removesuffix(name)) for entry in (name, *extra)] if name else []
         names = names if "/" in args.names[1] else [name, *extra][: len(names)]
@@ -471,9 +498,10 @@ class InProcessKubectl:
             item["metadata"]["name"] for item in self._list_objects(RequestTarget(resource, namespace), args.selectors)
         ]
         targets = [RequestTarget(resource, namespace, entry) for entry in names]
-        for target in targets:
-            self._get_object(target)
         self._fall_back_if(not targets or (extra and "/" in args.names[1]))
+        if "ignore-not-found" not in args.options:
+            for target in targets:
+                self._get_object(target)
         return targets
 
     async def _wait(self, args: KubectlArguments) -> KubectlResult:

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
+from dataclasses import replace
 
 import pytest
 
+from harness.addons.runbooks.execution.program import infer_program_cluster
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.addons.runbooks.execution_method import format_execution_method
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
+from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
-RUNS = 20 if os.environ.get("OVN_SAMPLE") == "all" else 3
+RUNS = 400 if os.environ.get("OVN_SAMPLE") == "all" else 10
 
 
 def test_translation_has_same_commands():
@@ -23,10 +28,21 @@ def test_translation_has_same_commands():
     assert chinese == english
 
 
-@in_a_sandbox
-@pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
 @pytest.mark.slow
 @pytest.mark.parametrize("page", [ENGLISH, CHINESE], ids=["en", "zh"])
 def test_manual_removal_passes_gate_as_written(page):
     result = ovnswap("gate", str(page), "--runs", str(RUNS), "--time-budget", "all", "--replays", "0")
     assert result.exit_code == ExitCode.OK, result.output
+    assert format_execution_method(INTERPRETED) in result.stdout
+
+
+@in_a_sandbox
+@needs_kubectl
+@pytest.mark.slow
+@pytest.mark.parametrize("kubernetes", [(1, 20), (1, 34)], ids=["1.20", "1.34"])
+def test_manual_removal_completes_with_real_bash_and_kubectl(kubernetes):
+    spec = ClusterSpec(versions=replace(ClusterSpec().versions, kubernetes=kubernetes))
+    spec = infer_program_cluster(ENGLISH, spec, ())
+    run = run_script(ENGLISH, spec, way=SANDBOX)
+    assert (run.code, run.failures) == (0, ()), run.output
+    assert sum("cluster/kick" in change.what for change in run.changes) == 2

@@ -50,6 +50,12 @@ SCRIPT_COMMANDS = (
     KubectlCase(f'{KUBECTL} patch deploy ovn-central --type=json -p \'[{{"op":"remove","path":"/spec/nothing"}}]\''),
     KubectlCase(f"{KUBECTL} scale --replicas=2 deployment/ovn-central"),
     KubectlCase(f"{KUBECTL} delete pod -l app=kube-ovn-controller"),
+    KubectlCase(f"{KUBECTL} delete pod missing --ignore-not-found"),
+    KubectlCase(f"{KUBECTL} delete $({KUBECTL} get pod -l app=ovs -o name | head -n 1) --ignore-not-found"),
+    KubectlCase(
+        f"p=$({KUBECTL} get pod -l app=ovs -o name | head -n 1); "
+        f"{KUBECTL} delete pod missing ${{p#pod/}} --ignore-not-found"
+    ),
     KubectlCase(f"{KUBECTL} wait {FIRST_POD} --for=condition=Ready --timeout=60s"),
     KubectlCase(
         f"p={FIRST_POD}; {KUBECTL} delete pod ${{p#pod/}} --wait=false; {KUBECTL} wait $p --for=delete", "condition met"
