@@ -593,7 +593,8 @@ class NoLostWrite(Invariant):
                     continue
                 lost = [row for row in acknowledged if row not in rows and row not in abandoned]
                 if lost:
-                    problems.append(f"{database} on {node} {LOST_ROWS.format(count=len(lost), row=lost[0])}")
+                    text = f"{database} on {node} {LOST_ROWS.format(count=len(lost), row=lost[0])}"
+                    problems.append(with_symptom(text, "lost rows", node))
         return problems
 
 

@@ -13,6 +13,7 @@ from harness.addons.lab.machine_events import Infrastructure
 from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC0414
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
+from harness.cluster._symptom import with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import MarkKind, Recording
@@ -195,7 +196,7 @@ class PracticeSession:
                     names = self._cluster.files(node).names if status.is_member else None
                     if names is not None and database.file not in names:
                         lost = f"the {database} file on {node} is missing, so this member cannot survive a restart"
-                        end = replace(end, problems=(*end.problems, lost))
+                        end = replace(end, problems=(*end.problems, with_symptom(lost, "missing file", node)))
             for at, fault, changed in self._cluster.fired()[self._earlier_fault_count :]:
                 self._recorder.record_event(at, MarkKind.FAULT, str(fault) + ("" if changed else " (no effect)"))
             for at, description in self.infrastructure.log:

@@ -40,6 +40,7 @@ from harness.addons.runbooks.formats.source_file import rewrite_script_paths as 
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._pod_stops import PodStop
+from harness.cluster._symptom import Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
@@ -164,7 +165,7 @@ class ScriptRun:
         if not self.has_injected_fault or self.had_faults_before_start:
             lowest = self.judged.lowest_tolerance.items()
             messages += [
-                tag(f"{name} loses quorum", ProblemKind.QUORUM_LOST)
+                tag(with_symptom(f"{name} loses quorum", "quorum lost"), ProblemKind.QUORUM_LOST)
                 for name, value in lowest
                 if value < 0 and name not in self.leaderless_databases
             ]
@@ -202,11 +203,11 @@ class ScriptRun:
         )  # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
         # P9 violations (outdated address lists, labels or replicas) result from not finishing, so list that first.
         unfinished = not self.has_injected_fault and all(find_invariant_id(problem) == "P9" for problem in remaining)
-        ends = [tag("the script does not finish", ProblemKind.SCRIPT_FAILED)] * endless
+        ends = [tag("the script does not finish", ProblemKind.SCRIPT_FAILED, Symptom("endless script"))] * endless
         messages += [*ends, *remaining] if unfinished else [*remaining, *ends]
         if self.code and not self.has_injected_fault and not self.refused:
             text = f"the script exits with code {self.code} although no fault was injected"
-            messages.append(tag(text, ProblemKind.SCRIPT_FAILED))
+            messages.append(tag(text, ProblemKind.SCRIPT_FAILED, Symptom("failed script")))
         return tuple(messages)
 
     @property
