@@ -13,13 +13,14 @@ from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, r
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
-RUNS = 400 if os.environ.get("OVN_SAMPLE") == "all" else 10
+RUNS = 700 if os.environ.get("OVN_SAMPLE") == "all" else 10
 
 
 def test_translation_has_same_commands():
@@ -34,6 +35,20 @@ def test_manual_removal_passes_gate_as_written(page):
     result = ovnswap("gate", str(page), "--runs", str(RUNS), "--time-budget", "all", "--replays", "0")
     assert result.exit_code == ExitCode.OK, result.output
     assert format_execution_method(INTERPRETED) in result.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "fault",
+    [
+        pytest.param("3:after:node-loss@kube-ovn-control-plane3", id="remaining node before the rollout"),
+        pytest.param("9:after:node-loss@kube-ovn-control-plane2", id="old node while it leads sb"),
+        pytest.param("11:before:node-loss@kube-ovn-control-plane3", id="remaining node at the first kick"),
+    ],
+)
+def test_manual_removal_stops_safely_if_node_is_lost(fault):
+    run = run_script(ENGLISH, infer_program_cluster(ENGLISH, ClusterSpec(), ()), [PlannedFault.parse(fault)])
+    assert (run.code, run.failures) == (1, ()), run.output
 
 
 @in_a_sandbox
