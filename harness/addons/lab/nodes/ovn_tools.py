@@ -236,6 +236,8 @@ class OvnTools:
         waited = 0.0
         while server.paused:
             await self._sleep(1.0)
+            if not server.alive:  # The kernel closes the socket of a frozen process that is killed.
+                return call.fail(f"{target}: transaction error (Connection reset by peer)")
             waited += 1.0
             if timeout and waited >= timeout:
                 return TIMEOUT_EXIT_CODE

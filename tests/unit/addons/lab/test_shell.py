@@ -260,6 +260,17 @@ def test_appctl_times_out_on_paused_server(inside: CentralShell) -> None:
         server.unpause()
 
 
+def test_appctl_fails_if_paused_server_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(executors.create("sim", ClusterSpec())) as cluster:
+        inside = CentralShell(cluster)
+        server = cluster.machines.find_by_name(inside.node).server(Database.NB)
+        server.pause()
+        monkeypatch.setattr(cluster, "sleep", lambda _seconds: server.kill())
+        result = inside.sh(f"ovn-appctl -T 5 {NB_SOCKET} cluster/status OVN_Northbound")
+    assert result.code == 1
+    assert "transaction error" in result.err
+
+
 def test_unknown_node_is_unreachable(inside: CentralShell) -> None:
     with pytest.raises(NotRunning, match="Could not resolve"):
         inside.containers.node_shell("nobody")
