@@ -79,7 +79,9 @@ def check_replay_command_matches_gate(seed: int) -> str:
         replay = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
         assert replay.exit_code != 0, failure["replay"]
         run = json.loads(replay.stdout)
-        assert (run["ends"], run["reasons"]) == (failure["ends"], failure["reasons"]), (run, failure)
+        # The gate rewords the reason of a refused run, so compare the step and the cause that stopped it instead.
+        detail = "explanation" if failure["ends"] == "refused" else "reasons"
+        assert (run["ends"], run[detail]) == (failure["ends"], failure[detail]), (run, failure)
     return "replayed" if subject["stories"] else f"{subject['verdict']} without a failed run"
 
 
