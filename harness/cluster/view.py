@@ -215,6 +215,9 @@ class Report:
 
     ``query_failed`` means that the query did not reach the server, for example because exec was refused. The server's
     state is unknown, and ``error`` comes from Kubernetes or the network.
+
+    ``file_bytes`` is the size of the server's database file, or None if it is unknown. Every write changes it, so
+    comparisons ignore it.
     """
 
     node: str
@@ -223,6 +226,7 @@ class Report:
     error: str = ""
     derived: bool = False
     query_failed: bool = False
+    file_bytes: int | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,6 +254,7 @@ class Pod:
         created: The creation time, or None if unknown.
         behind: Whether the pod lacks a template change that another client made while ovnswap paused the rollout.
         messages: The reasons that Kubernetes gives for its terminations, or for its failure to start.
+        memory_limit: The memory limit of the main container in bytes, or None if it has none or the input omits it.
     """
 
     name: str
@@ -269,6 +274,7 @@ class Pod:
     created: float | None = None
     behind: bool = False
     messages: tuple[Message, ...] = field(default=(), repr=False, compare=False)
+    memory_limit: int | None = field(default=None, repr=False, compare=False)
 
     @property
     def active(self) -> bool:
@@ -540,6 +546,26 @@ class ClusterView:
                 [(node, status) for node, status in pairs if status is not None]
             )
         return iter(cached)
+
+    def file_bytes(self, database: Database) -> int | None:
+        """Return the size of the largest file of ``database``, or None if no size is known.
+
+        A file holds a snapshot and the Raft log since that snapshot. Its size is therefore only an upper estimate of
+        the data, and it shrinks when the server compacts the file.
+        """
+        sizes = (report.file_bytes for report in self.reports if report.database is database)
+        return max((size for size in sizes if size is not None), default=None)
+
+    @property
+    def election_timer_ms(self) -> int | None:
+        """The longest election timer that a server reports, or None if no server responded."""
+        return max((report.status.election_timer for report in self.reports if report.status is not None), default=None)
+
+    @property
+    def memory_limit(self) -> int | None:
+        """The lowest memory limit of an active ovn-central container in bytes, or None if no limit is known."""
+        limits = (pod.memory_limit for pod in self.pods_of(CENTRAL) if pod.active)
+        return min((limit for limit in limits if limit is not None), default=None)
 
     def leaders(self, database: Database) -> tuple[tuple[str, MemberStatus], ...]:
         """Return every server that reports itself as leader. A partition can cause several (ovsdb/raft.c)."""

@@ -120,7 +120,10 @@ class Releases:
 
 # -- files -----------------------------------------------------------------------------------------------------------
 
-_LONG = re.compile(r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+[0-9,]+\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)")
+_LONG = re.compile(
+    r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+(?P<size>[0-9,]+)\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)"
+)
+_BYTE_COUNT = re.compile(r"[0-9]{1,15}")
 _LIST_OPTIONS = r"(?: -[1AabhlnrSt]+| --[\w=-]+)*"
 _LIST_COMMAND = re.compile(
     rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?(?:sudo )?l[sl]{_LIST_OPTIONS}"""
@@ -135,13 +138,14 @@ _ABSENT = re.compile(r"ls: .*No such file or directory")
 
 @dataclass(frozen=True, slots=True)
 class DirectoryListing:
-    """The output of ``ls`` for a directory, in a pod or on a host."""
+    """The output of ``ls`` for a directory, in a pod or on a host. ``sizes`` has the bytes of each file."""
 
     source: InputLocation
     directory: str
     names: tuple[str, ...]
     pod: str
     host: str
+    sizes: Mapping[str, int] = field(default_factory=dict)
 
 
 def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> DirectoryListing | None:
@@ -153,12 +157,14 @@ def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> Dir
     lines = [line.strip() for _, line in section.lines() if line.strip()]
     if not any(_ABSENT.match(line) for line in lines) and any(line.startswith("ls: ") for line in lines):
         return None  # The directory could not be read.
-    entries = []
+    entries, sizes = [], {}
     for line in lines:
         long = _LONG.fullmatch(line)
         if long is not None:
             entries.append(long["name"].partition(" -> ")[0])
+            if line.startswith("-") and _BYTE_COUNT.fullmatch(long["size"]) and "--block-size" not in section.command:
+                sizes[long["name"]] = int(long["size"])
         elif not re.match(r"total [0-9]|ls: ", line):
             entries += line.split()
     names = tuple(sorted(entry for entry in set(entries) if entry not in (".", "..")))
-    return DirectoryListing(section.source(), directory, names, told.pod, told.host)
+    return DirectoryListing(section.source(), directory, names, told.pod, told.host, sizes)

@@ -156,7 +156,7 @@ def merge_facts(
         ),
         pods=pods,
         workloads=objects,
-        reports=reports,
+        reports=_add_file_sizes(reports, found, place),
         versions=Versions(found.releases.kubernetes or release, inferred.release, found.releases.ovs),
         unknown=frozenset(fact for fact in Fact if not known.get(fact)),
         remarks=(
@@ -176,6 +176,12 @@ def merge_facts(
     if not named:
         assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
     return KnownCluster(view, tuple(assumptions), files or None, tuple(unread))
+
+
+def _add_file_sizes(reports: Sequence[Report], facts: PastedFacts, place: NodeResolver) -> tuple[Report, ...]:
+    """Return ``reports`` with the file sizes from the last directory listing of each node."""
+    sizes = {place.by_pod.get(item.pod) or place.by_address.get(item.host): item.sizes for item in facts.files}
+    return tuple(replace(item, file_bytes=sizes.get(item.node, {}).get(item.database.file)) for item in reports)
 
 
 def _resolve_evidence(facts: PastedFacts, listed: Sequence[PodRow]) -> ResolvedEvidence:

@@ -43,6 +43,9 @@ Twice the response time of the other servers is added. The timeout is short beca
 all packets, which would delay every status check.
 """
 
+FILE_SIZE_INTERVAL = 60.0
+"""The interval at which the status queries also read the sizes of the database files, in seconds."""
+
 
 def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) -> tuple[ApiServerClient, str]:
     """Connect to the cluster of ``context``, verify its UID, and return the API client and the UID.
@@ -85,6 +88,8 @@ class KubernetesExecutor(ClusterExecutor):
         self._response_time = 0.0
         self._responded_at = 0.0
         self._last_reports: dict[tuple[str, Database], Report] = {}
+        self._file_sizes: dict[tuple[str, Database], tuple[float, int]] = {}
+        """The time and the result of the latest size query, by pod UID and database."""
         self._list_cache: big_cluster.LargeClusterCache | None = None
         self._tracked_nodes: set[str] = set()
         """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
@@ -220,13 +225,16 @@ class KubernetesExecutor(ClusterExecutor):
         full_timeout = ROLLOUT_STATUS_TIMEOUT if self._rolling else ovsdb_commands.STATUS_TIMEOUT
         short_timeout = min(full_timeout, UNRESPONSIVE_TIMEOUT + 2 * self._response_time)
         jobs = {}
+        sizes = {key: entry for key, entry in self._file_sizes.items() if started - entry[0] < FILE_SIZE_INTERVAL}
         for database in DATABASES:
             for node in sorted(pods):
                 key = pods[node]["metadata"]["uid"], database
                 timeout = short_timeout if key in unresponsive else full_timeout
                 jobs[key] = (
                     node,
-                    ovsdb_commands.start_status_query(self.api, self._container(pods[node]), database, timeout),
+                    ovsdb_commands.start_status_query(
+                        self.api, self._container(pods[node]), database, timeout, with_size=key not in sizes
+                    ),
                 )
         latest, timed_out = {}, set()
         for key in sorted(jobs, key=unresponsive.__contains__):
@@ -239,6 +247,11 @@ class KubernetesExecutor(ClusterExecutor):
                 self._response_time = self._responded_at - started
             reuse_report = result.is_outcome_unknown and self._rolling and key in self._last_reports
             latest[key] = self._last_reports[key] if reuse_report else ovsdb_commands.to_report(node, key[1], result)
+            if key in sizes:
+                latest[key] = replace(latest[key], file_bytes=sizes[key][1])
+            elif (size := latest[key].file_bytes) is not None:
+                sizes[key] = started, size
+        self._file_sizes = sizes
         self._last_reports, self._unresponsive = latest, timed_out & unresponsive if self._rolling else timed_out
         reports = tuple([latest[key] for key in jobs])
         timers = [r.status.election_timer for r in reports if r.status is not None]

@@ -49,6 +49,7 @@ _APPCTL_SCRIPT = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 12
 # so the storage status is queried too. Old OVS releases reject that query with exit code 2. Any other failure leaves
 # the storage state unknown, and fails the script. The script also checks whether the file was replaced with a
 # standalone database. The server would not notice that, because it keeps using the unlinked old file until it exits.
+# If $5 is set, the last line is the size of the file.
 _STATUS_SCRIPT = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
 "$p" -T "$1" -t "$2" cluster/status "$3" || exit
 storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
@@ -57,6 +58,7 @@ case $storage in
   "" | "status: ok") ! ovsdb-tool db-is-standalone "$4" 2>/dev/null || storage="status: $4 is standalone" ;;
 esac
 echo "$storage"
+[ -z "${5:-}" ] || echo "size: $({ wc -c <"$4"; } 2>/dev/null)"
 """
 
 # This fragment creates the temporary directory $1 for a copy of the database, and removes it on exit. The directory is
@@ -155,25 +157,32 @@ def appctl_command(database: Database, *command: str) -> list[str]:
 
 
 def start_status_query(
-    api: ApiServerClient, container: ContainerRef, database: Database, within: float = STATUS_TIMEOUT
+    api: ApiServerClient,
+    container: ContainerRef,
+    database: Database,
+    within: float = STATUS_TIMEOUT,
+    *,
+    with_size: bool = False,
 ) -> ExecJob:
-    """Start a query for ``cluster/status`` and the storage status.
+    """Start a query for ``cluster/status``, the storage status and, if ``with_size`` is set, the size of the file.
 
     This returns immediately, so that many servers can be queried concurrently.
     """
     file = f"/etc/ovn/{database.file}"
     command = ["sh", "-c", _STATUS_SCRIPT, "status", str(APPCTL_TIMEOUT), database.control, database.schema, file]
-    return ExecJob(api, container, command, within)
+    return ExecJob(api, container, [*command, "size"] if with_size else command, within)
 
 
 def to_report(node: str, database: Database, result: ExecResult) -> Report:
     """Convert the result of a status query to a report that holds the server's parsed status or an error message."""
     if not result.ok:
         return Report(node, database, None, strip_tool_output(result.text), query_failed=result.query_failed)
-    text, _, storage = result.stdout_text.partition("\nstatus: ")
+    output, _, size = result.stdout_text.partition("\nsize: ")
+    file_bytes = int(size) if size.strip().isdecimal() else None
+    text, _, storage = output.partition("\nstatus: ")
     try:
         status = raft_status.parse(text)
-        return Report(node, database, replace(status, storage=" ".join(storage.split()) or None))
+        return Report(node, database, replace(status, storage=" ".join(storage.split()) or None), file_bytes=file_bytes)
     except raft_status.StatusError as error:
         return Report(node, database, None, str(error))
 

@@ -268,13 +268,15 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         watcher.update(self._query_workers.run_all(queries))
 
     def status(self, database: Database, node: str) -> Report:
-        reply = self._send_control_command(
-            self.machines.require_machine(node), database, "cluster/status", database.schema
-        )
+        machine = self.machines.require_machine(node)
+        reply = self._send_control_command(machine, database, "cluster/status", database.schema)
         if not reply.ok:
             return Report(node, database, None, reply.text)
+        file_bytes = None
+        with suppress(OSError):  # A server keeps running after its file is removed.
+            file_bytes = machine.database_path(database).stat().st_size
         try:
-            return Report(node, database, raft_status.parse(reply.text))
+            return Report(node, database, raft_status.parse(reply.text), file_bytes=file_bytes)
         except raft_status.StatusError as error:
             return Report(node, database, None, str(error))
 

@@ -1,4 +1,4 @@
-"""Cross-field defaulting and validation, and the formats of names and quantities.
+"""Cross-field defaulting and validation, and the formats of names.
 
 ``rules.toml`` holds the rules for single fields and lists the sources.
 
@@ -13,10 +13,11 @@ import json
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from fractions import Fraction
 from typing import Any
 
 from fake_kube.objects import Object
+from harness.util.quantities import canonical_quantity as canonical_quantity  # noqa: PLC0414
+from harness.util.quantities import parse_quantity as parse_quantity  # noqa: PLC0414
 
 _LABEL, _WORD = "[a-z0-9]([-a-z0-9]*[a-z0-9])?", "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
 _DNS_SUBDOMAIN_PATTERN = rf"{_LABEL}(\.{_LABEL})*"
@@ -70,9 +71,6 @@ STRING_FORMATS: Mapping[str, tuple[str, str]] = {
 }
 """For each string format, its pattern and the error message for a value that does not match."""
 
-_QUANTITY_PATTERN = re.compile(r"([+-]?(?:\d+\.?\d*|\.\d+))(?:([KMGTPE]i)|([numkMGTPE]?)|[eE]([+-]?\d{1,2}))")
-_DECIMAL, _BINARY = ["n", "u", "m", "", *"kMGTPE"], ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
-
 
 def format_value(value: Any) -> str:
     """Format a value for an error message."""
@@ -83,28 +81,6 @@ def check_format(format_name: str, value: Any) -> str:
     """Check ``value`` against a format in :data:`STRING_FORMATS`. Return the error message, or "" if it is valid."""
     pattern, why = STRING_FORMATS[format_name]
     return "" if re.fullmatch(pattern, str(value)) else f"Invalid value: {format_value(value)}: {why}"
-
-
-def parse_quantity(quantity: object) -> Fraction:
-    """Parse a Kubernetes quantity. Raise ValueError if it is invalid."""
-    match = _QUANTITY_PATTERN.fullmatch(str(quantity))
-    if match is None:
-        raise ValueError("quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'")
-    if match[2]:
-        return Fraction(match[1]) * Fraction(1024) ** _BINARY.index(match[2])
-    return Fraction(match[1]) * Fraction(10) ** (int(match[4]) if match[4] else 3 * _DECIMAL.index(match[3]) - 9)
-
-
-def canonical_quantity(quantity: object) -> str:
-    """Format a quantity with the largest suffix that gives an integer, for example 0.5 as ``500m``.
-
-    Raise ValueError if the quantity is invalid.
-    """
-    value = parse_quantity(quantity)
-    is_binary = str(quantity).endswith("i") and value.denominator == 1
-    number, base, suffixes = (int(value), 1024, _BINARY) if is_binary else (math.ceil(value * 10**9), 1000, _DECIMAL)
-    power = max(power for power in range(len(suffixes)) if number % base**power == 0)
-    return f"{number // base**power}{suffixes[power]}" if number else "0"
 
 
 def _validate_container(container: Object, _old: Object) -> Iterator[str]:
