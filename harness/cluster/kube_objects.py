@@ -12,6 +12,7 @@ from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, wo
 from harness.cluster import gitops as managers
 from harness.cluster._pod_messages import find_pod_messages
 from harness.cluster.rollout_order import BRAKE
+from harness.cluster.sizes import read_memory_limit
 
 Object = Mapping[str, Any]
 
@@ -73,6 +74,7 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         reason=pod_status_reason(item),
         created=created - origin if created is not None else None,
         messages=find_pod_messages(status, origin),
+        memory_limit=read_memory_limit(container_named(spec, container)),
     )
 
 

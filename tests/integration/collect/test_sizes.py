@@ -1,0 +1,101 @@
+"""Tests that every source of a cluster view reports the file sizes, the election timer and the memory limit."""
+
+from __future__ import annotations
+
+import re
+from contextlib import closing
+
+import pytest
+
+from harness import executors
+from harness.addons.pasted.reader import Text, read_cluster
+from harness.cluster import DATABASES, Database
+from harness.cluster.sizes import MIB, read_memory_limit
+from harness.cluster.spec import ClusterSpec
+from harness.executors.sim.executor import SimulatedExecutor
+from tests.support.collect.fake_kubectl import create_fake_kubectl
+
+NB, SB = Database.NB, Database.SB
+
+
+@pytest.fixture(scope="module")
+def collected(tmp_path_factory) -> dict[str, str]:
+    """A cluster file and its redacted form. The nth pod has n MiB of nb, 10n MiB of sb, and a limit of n GiB."""
+    with closing(SimulatedExecutor(ClusterSpec(election_timer_ms=4000))) as lab:
+        kubectl = create_fake_kubectl(lab, tmp_path_factory.mktemp("sizes"))
+        view = lab.view()
+    pods = {item["metadata"]["name"]: item for item in kubectl.objects if item["kind"] == "Pod"}
+    for number, pod in enumerate(sorted(view.pods_of("ovn-central"), key=lambda pod: pod.node), 1):
+        resources = {"limits": {"cpu": "3", "memory": f"{number}Gi"}, "requests": {"memory": "200Mi"}}
+        pods[pod.name]["spec"]["containers"][0]["resources"] = resources
+        (kubectl.path / pod.name / "files").write_text(
+            f"-rw-r----- 1 0 0 {number * MIB} Nov 24 08:10 ovnnb_db.db\n"
+            f"-rw-r----- 1 0 0 {10 * number * MIB} Nov 24 08:10 ovnsb_db.db\n"
+            f"-rw-r----- 1 0 0 {500 * MIB} Nov 24 08:10 ovnsb_db.db.backup\n"
+        )
+    return {"plain": kubectl.collect().stdout, "redacted": kubectl.collect("--redact").stdout}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("form", ["plain", "redacted"])
+def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
+    view = read_cluster([Text("cluster.txt", collected[form])]).view
+    assert sorted(report.file_bytes // MIB for report in view.reports) == [1, 2, 3, 10, 20, 30]
+    assert (view.file_bytes(NB), view.file_bytes(SB)) == (3 * MIB, 30 * MIB)
+    assert (view.election_timer_ms, view.memory_limit) == (4000, 1024 * MIB)
+
+
+@pytest.mark.slow
+def test_view_is_equal_but_has_unknown_sizes_if_input_omits_them(collected):
+    text = re.sub(r"(?m)^-rw\S+ .* (\S+)$", r"\1", collected["plain"])
+    text = re.sub(r',"resources":\{"limits":\{[^}]*\}\}', "", text)
+    view = read_cluster([Text("cluster.txt", text)]).view
+    assert (view.file_bytes(NB), view.file_bytes(SB), view.memory_limit) == (None, None, None)
+    assert view == read_cluster([Text("cluster.txt", collected["plain"])]).view
+
+
+@pytest.mark.parametrize(
+    ("resources", "expected"),
+    [
+        ({"limits": {"memory": "1.5Gi"}}, 1536 * MIB),
+        ({"limits": {"memory": "4G"}}, 4_000_000_000),
+        ({"limits": {"memory": 1048576}}, MIB),
+        ({"limits": {"memory": "0"}}, None),
+        ({"limits": {"memory": "plenty"}}, None),
+        ({"requests": {"memory": "1Gi"}}, None),
+        ({"limits": ["memory"]}, None),
+        (None, None),
+    ],
+)
+def test_read_memory_limit_returns_bytes_or_none(resources, expected):
+    assert read_memory_limit({"resources": resources}) == expected
+
+
+def test_kube_backend_reads_sizes_periodically_within_status_query(tmp_path, monkeypatch):
+    pytest.importorskip("kubernetes")
+    from harness.executors.kube.executor import FILE_SIZE_INTERVAL
+    from tests.support.operations.backend_adapter import connect_kube_executor
+
+    with closing(SimulatedExecutor(ClusterSpec())) as lab:
+        executor = connect_kube_executor(lab, tmp_path, monkeypatch)
+        before = executor.view().file_bytes(NB)
+        client = lab.client()
+        client.start()
+        lab.sleep(3)
+        client.stop()
+        executor.api.endings.clear()  # The adapter caches the output of the status script.
+        assert executor.view().file_bytes(NB) == before > 0
+        lab.sleep(FILE_SIZE_INTERVAL)
+        view = executor.view()
+        assert view.file_bytes(NB) > before
+        assert all(report.file_bytes and report.status.storage == "ok" for report in view.reports)
+
+
+@pytest.mark.usefixtures("real_ovsdb")
+def test_ovsdb_backend_reports_size_of_real_file():
+    with closing(executors.create("ovsdb", ClusterSpec(members=1))) as lab:
+        (machine,) = (machine for machine in lab.machines if machine.name == "kube-ovn-control-plane")
+        for database in DATABASES:
+            before = len(machine.database_path(database).read_bytes())
+            size = lab.view().file_bytes(database)
+            assert 0 < before <= size <= len(machine.database_path(database).read_bytes())
