@@ -61,7 +61,7 @@ unpack() { # unpack ARCHIVES ROOT
   local archive
   for archive in "$1"/*.deb; do
     dpkg-deb --fsys-tarfile "$archive" |
-      tar -x -C "$2" --no-same-owner --keep-directory-symlink --exclude='./usr/share/*'
+      tar -x -C "$2" --no-same-owner --keep-directory-symlink --exclude='./usr/share/'{doc,locale,man}
   done
 }
 
