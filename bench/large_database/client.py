@@ -3,7 +3,7 @@
 This runs as a separate program and imports nothing from ovnswap. Its arguments are the directories that contain the
 servers' sockets. It runs until its standard input is closed, and prints one line for each event:
 
-- ``nb TIME`` or ``sb TIME``: a server acknowledged a write to a table for which ovn-northd computes nothing.
+- ``nb TIME`` or ``sb TIME``: a server acknowledged a write to a table that ovn-northd does not read.
 - ``sent NUMBER TIME``: the client started to write NUMBER to an address set in nb.
 - ``copied NUMBER TIME``: ovn-northd's copy of that address set in sb contained NUMBER.
 """
@@ -23,6 +23,9 @@ from itertools import count
 
 SCHEMAS = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 ADDRESS_SET = "benchmark"
+COUNTER_TABLE = "Benchmark"
+"""A table that is added to both schemas. ovn-northd 23.03 recomputes all flows after a write to almost any other."""
+
 INTERVAL = 0.5
 """The seconds between two writes. Shorter stalls are not measured."""
 
@@ -90,8 +93,7 @@ def build_operation(kind: str, number: int) -> dict:
     if kind == "sent":
         row = {"addresses": str(FIRST_ADDRESS + number)}
         return {"op": "update", "table": "Address_Set", "where": [["name", "==", ADDRESS_SET]], "row": row}
-    # Neither ovn-northd nor a server recomputes anything for the external IDs of a connection.
-    return {"op": "update", "table": "Connection", "where": [], "row": {"external_ids": ["map", [["n", str(number)]]]}}
+    return {"op": "update", "table": COUNTER_TABLE, "where": [], "row": {"value": number}}
 
 
 def watch_copies(directory: str) -> None:

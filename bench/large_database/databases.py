@@ -10,7 +10,7 @@ import uuid
 from contextlib import ExitStack
 from pathlib import Path
 
-from bench.large_database.client import ADDRESS_SET, FIRST_ADDRESS
+from bench.large_database.client import ADDRESS_SET, COUNTER_TABLE, FIRST_ADDRESS
 from harness.cluster import DATABASES, Database
 from harness.cluster.backup_file import as_standalone
 
@@ -69,7 +69,10 @@ def _write_initial_file(path: Path, schema: Path, database: Database, ports: int
         gateways = [_add_subnet(rows, number) for number in range(ports // PORTS_PER_SUBNET)]
         rows.add("Logical_Router", name="ovn-cluster", ports=_references(gateways))
         rows.add("Address_Set", name=ADDRESS_SET, addresses=str(FIRST_ADDRESS))
-    path.write_bytes(as_standalone([json.loads(schema.read_text()), rows.tables]))
+    definition = json.loads(schema.read_text())
+    definition["tables"][COUNTER_TABLE] = {"isRoot": True, "columns": {"value": {"type": "integer"}}}
+    rows.add(COUNTER_TABLE)
+    path.write_bytes(as_standalone([definition, rows.tables]))
 
 
 def _start(processes: ExitStack, *command: object) -> None:

@@ -16,6 +16,7 @@ from itertools import islice
 from pathlib import Path
 
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD
+from harness.cluster._timeouts import extend_timeout
 from harness.errors import BadInput
 
 RowId = tuple[str, str]
@@ -83,7 +84,8 @@ def load(records: Iterable[bytes]) -> Loading:
             file.write(END_RECORD)
             file.flush()
             command = ["ovsdb-tool", "-vconsole:off", "-vsyslog:off", "query", file.name, "[]"]
-            done = subprocess.run(command, capture_output=True, timeout=LOAD_TIMEOUT, check=False)
+            timeout = extend_timeout(LOAD_TIMEOUT, file.tell())
+            done = subprocess.run(command, capture_output=True, timeout=timeout, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         todo = "check the free space in TMPDIR and the free memory, then rerun this command"
         raise BadInput("failed to load the backup with ovsdb-tool", why=str(error), todo=todo) from None

@@ -20,6 +20,12 @@ END_RECORD = b'OVSDB JSON 17 03c5d1d426aca0aead4637100a86349e878452ee\n{"EndOfFi
 
 END_MESSAGE = "No table named EndOfFile."
 
+CONVERTED_RECORD = b'OVSDB JSON 35 d9c53f361a31cfd8e175149d3eda814f92361a7b\n{"_comment":"verified by ovnswap"}\n'
+"""An empty transaction at the end of a backup that was converted by Raft's rules.
+
+Without it, the backup would look like one from ``cluster-to-standalone``, which can contain overwritten entries.
+"""
+
 LOAD = r"""load() {
   length=$(wc -c <"$1") || return;
   echo "OVSDB JSON 17 03c5d1d426aca0aead4637100a86349e878452ee" >>"$1";
@@ -45,7 +51,8 @@ It temporarily appends :data:`END_RECORD`, so FILE must be a scratch copy.
 # 2. grep lists the Raft indexes. The transaction is the only array in a log entry, so the entry's own index comes
 #    before the first bracket or after the last one. That excludes columns with the name "index".
 # 3. awk applies Raft's rule (raft_apply_record in ovsdb/raft.c): an entry replaces the entry with the same index and
-#    all entries after it. It prints the sed commands that delete these lines, and fails at a gap.
+#    all entries after it. It prints the sed commands that delete these lines, and fails at a gap. A log that ends
+#    before INDEX also has a gap. That happens while the disk is full, because the server continues from memory.
 # 4. Older releases of ovsdb-tool, including 3.1.0, ignore the new schema in a conversion record. If such a record
 #    contains all rows, the log restarts from it, after a header with the new schema.
 #
@@ -55,33 +62,46 @@ CONVERT = r"""convert() {
   cat "$1" >"$log" || return;
   end=$(($(wc -l <"$log") / 2 * 2));
   key="\"index\":[0-9]+";
-  LC_ALL=C grep -naoE "^[{][^[]*$key|${key}[^]]*\$|\"(prev|commit)_index\":[0-9]+" "$log" >"$2.index" ||
+  keys="^[{][^[]*$key|${key}[^]]*\$|\"(prev|commit)_index\":[0-9]+";
+  LC_ALL=C grep -naoE "$keys" "$log" >"$2.index" ||
     { echo "cannot read the Raft log in $1" >&2; return 1; };
-  edits=$(awk -F : -v end="$end" "\$1 > end { exit }
+  edits=$(awk -F : -v end="$end" -v need="${3:-0}" "\$1 > end { exit }
     { i = \$0; sub(/.*index.:/, \"\", i); i += 0 }
     /prev_index/ { last = i; next }
     /commit_index/ { if (i <= last) next; i++ }
-    i > last + 1 { print last + 1; exit 1 }
+    i > last + 1 { need = i; exit }
     i <= last { printf \"%d,%dd;\", at[i] - 1, \$1 - 2 }
-    { at[i] = \$1; last = i }" "$2.index") ||
-    { echo "gap in the Raft log: $1 lacks entry ${edits##*;}" >&2; return 1; };
+    { at[i] = \$1; last = i }
+    END { if (last < need) { print last + 1; exit 1 } }" "$2.index") ||
+    { echo "gap in the Raft log: $1 lacks entry ${edits##*;}" >&2;
+      return 1; };
   sed -i "$edits$((end + 1)),\$d" "$log" || return;
-  at=$(LC_ALL=C grep -naE "\"data\":[[][{].*[}],[{]" "$log" | cut -d : -f 1 | tail -n 1);
+  at=$(LC_ALL=C grep -naE "\"data\":[[][{].*[}],[{]" "$log" |
+    cut -d : -f 1 | tail -n 1);
   if [ -n "$at" ]; then
-    sed -n "${at}p" "$log" | head -c 1000000 | sed "s/^[^[]*.//; s/},{.*/}/" >"$2.schema" &&
+    sed -n "${at}p" "$log" | head -c 1000000 |
+      sed "s/^[^[]*.//; s/},{.*/}/" >"$2.schema" &&
       ovsdb-tool create-cluster "$2.rest" "$2.schema" tcp:127.0.0.1:1 &&
-      tail -n "+$((at - 1))" "$log" >>"$2.rest" && mv "$2.rest" "$log" || return;
+      tail -n "+$((at - 1))" "$log" >>"$2.rest" &&
+      mv "$2.rest" "$log" || return;
   fi;
   ovsdb-tool cluster-to-standalone "$2" "$2.log" && rm "$log" && load "$2";
 };
 """
-"""Defines ``convert FILE NEW``, which writes the rows of the clustered FILE to the standalone file NEW, and loads it.
+"""Defines ``convert FILE NEW [INDEX]``, which writes the clustered FILE's rows to the standalone NEW, and loads it.
 
 It needs :data:`LOAD`. NEW must be in a scratch directory, because temporary files remain next to it.
 """
 
+MAX_SMALL_FILE_KIB = 2 * 1024
+"""The largest file whose database may be copied from any server.
+
+A server blocks its main loop while it builds the reply, for about 0.2 s per MiB of nb. A longer pause on the leader,
+or on a member that quorum depends on, stalls writes and can cause an election.
+"""
+
 MAX_SERVER_COPY_KIB = 100 * 1024
-"""The largest file whose database is copied from its server. The server handles no Raft messages while it replies."""
+"""The largest file whose database is copied from a server that the cluster does not depend on."""
 
 SERVER_COPY_MEMORY_FACTOR = 40
 """The free memory that a copy from the server requires, as a multiple of the size of the database file.
@@ -108,6 +128,29 @@ contacting the server if the container cannot afford the copy. NEW also contains
 be much larger than the database file. ``ulimit -f`` counts blocks of 512 bytes, so half of the disk space stays free.
 """
 
+QUERY_SERVER = r"""query_server() {
+  socket=unix:/var/run/ovn/ovn$1_db.sock columns="connected index";
+  ovsdb-client --timeout=120 -f csv dump $socket _Server Database $columns |
+    grep -E "^(true|false),[0-9]+$";
+} 2>/dev/null;
+"""
+"""Defines ``query_server nb|sb``, which prints whether the server is connected to its cluster, and its log index.
+
+An example is ``true,1234`` (ovsdb-server(5), Database table). It prints nothing if the server is down.
+"""
+
+SAVE_FILE = rf"""{QUERY_SERVER}save_file() {{
+  index=$(query_server "$1" | cut -d , -f 2);
+  convert "/etc/ovn/ovn$1_db.db" "$2" "$index" || return;
+  echo "{CONVERTED_RECORD.decode().splitlines()[0]}" >>"$2" &&
+    echo "{{\"_comment\":\"verified by ovnswap\"}}" >>"$2";
+}};
+"""
+"""Defines ``save_file nb|sb NEW``, which converts the member's file to the backup NEW without blocking the server.
+
+It needs :data:`CONVERT`, and fails if the file lacks an entry that the server has applied.
+"""
+
 FREE_MEMORY = r"""free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
 free=${free% kB};
 g=/sys/fs/cgroup; m=$g/memory/memory;
@@ -123,14 +166,22 @@ esac;
 
 # The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB of
 # ephemeral-storage (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0).
-PRINT_BACKUP = rf"""{LOAD}{DUMP}cd /etc/ovn || exit;
+PRINT_BACKUP = rf"""{LOAD}{DUMP}{CONVERT}{SAVE_FILE}cd /etc/ovn || exit;
 file=ovn$1_db.db d={COPY_DIRECTORY};
 size=$(du -k "$file" | cut -f 1);
-if [ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$size" ]; then
+if [ "$(df -B 3K --output=avail . | tail -n 1)" -lt "$size" ]; then
   echo "no room for a copy" >&2; exit 1;
 fi;
 {FREE_MEMORY}chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
-if dump "$1" "$2" $d/db; then cat $d/db; else
+if [ "$size" -le {MAX_SMALL_FILE_KIB} ] && dump "$1" "$2" $d/db; then cat $d/db;
+elif (
+  ulimit -c 0;
+  [ -z "$free" ] || ulimit -v "$((free * 3 / 4 + 1))" 2>/dev/null;
+  save_file "$1" $d/new;
+); then cat $d/new;
+elif query_server "$1" | grep -q ^false && dump "$1" "$2" $d/db; then
+  cat $d/db;
+else
   echo "warning: saving the clustered file, which is not verified;" >&2;
   echo "to verify and convert it, run: ovnswap convert FILE NEW_FILE" >&2;
   cat "$file";
@@ -139,8 +190,9 @@ code=$?; rm -rf $d; exit $code
 """
 """The script with which exported plans print a backup in an ovn-central container. Its arguments are nb|sb and SCHEMA.
 
-If the server cannot provide the rows, it prints the member's own file, which needs no memory. ``back_up`` in
-``report/plan_functions/backup.sh`` contains the same text.
+A large database is converted from its file. If that fails, the server is asked only if it is disconnected from its
+cluster, because the script cannot tell whether quorum depends on a connected server. The last resort is the member's
+own file, which needs no memory. ``back_up`` in ``report/plan_functions/backup.sh`` contains the same text.
 """
 
 CHECK_CONVERSION = rf"""{LOAD}{CONVERT}cd "$1" || exit;

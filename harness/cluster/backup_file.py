@@ -22,7 +22,8 @@ from typing import Any
 from harness.cluster import Database
 from harness.cluster._backup_loading import read_records, require_ovsdb_tool
 from harness.cluster._backup_repair import diagnose_loading
-from harness.cluster._copy_scripts import CONVERT, LOAD
+from harness.cluster._copy_scripts import CONVERT, CONVERTED_RECORD, LOAD
+from harness.cluster._timeouts import extend_timeout
 from harness.errors import BadInput
 from harness.util.quoting import word
 
@@ -92,21 +93,32 @@ def without_partial_record(content: bytes) -> bytes:
     return content[:end] if content.count(b"\n", end) < 2 else content
 
 
-def convert_to_standalone(path: Path) -> str:
+def convert_to_standalone(path: Path, index: int = 0) -> str:
     """Replace the clustered file ``path`` with a standalone one that loads completely.
 
-    On failure, keep it and return the error.
+    The Raft log must reach ``index``. On failure, keep the file and return the error.
     """
     try:
         with tempfile.TemporaryDirectory(dir=path.parent) as directory:
             converted = Path(directory).absolute() / "backup"
-            command = ["sh", "-c", f'{LOAD}{CONVERT} convert "$1" "$2"', "sh", str(path.absolute()), str(converted)]
-            done = subprocess.run(command, capture_output=True, timeout=CONVERT_TIMEOUT, check=False)
+            command = [
+                "sh",
+                "-c",
+                f'{LOAD}{CONVERT} convert "$@"',
+                "sh",
+                str(path.absolute()),
+                str(converted),
+                str(index),
+            ]
+            timeout = extend_timeout(CONVERT_TIMEOUT, path.stat().st_size)
+            done = subprocess.run(command, capture_output=True, timeout=timeout, check=False)
             if done.returncode != 0:
                 return (
                     done.stderr.decode(errors="replace").strip()[-300:]
                     or f"ovsdb-tool exited with code {done.returncode}"
                 )
+            with converted.open("ab") as file:
+                file.write(CONVERTED_RECORD)
             converted.chmod(0o600)
             converted.replace(path)
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -273,12 +285,11 @@ def _find_last_date(records: Sequence[bytes]) -> datetime | None:
 
 
 def _run_ovsdb_tool(path: Path, *command: str) -> str:
+    timeout = extend_timeout(TOOL_TIMEOUT, path.stat().st_size)
     try:
-        done = subprocess.run(
-            ["ovsdb-tool", *command], capture_output=True, text=True, timeout=TOOL_TIMEOUT, check=False
-        )
+        done = subprocess.run(["ovsdb-tool", *command], capture_output=True, text=True, timeout=timeout, check=False)
     except subprocess.TimeoutExpired:
-        seen = f"ovsdb-tool timed out after {TOOL_TIMEOUT:g} s while reading {path}"
+        seen = f"ovsdb-tool timed out after {timeout:.0f} s while reading {path}"
         raise BadInput(
             seen, todo="try again on a machine with more free memory and CPU, or use another backup"
         ) from None

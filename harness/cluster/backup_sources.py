@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import ClusterView, Database, MemberStatus, health
+from harness.cluster.addresses import host_of
 from harness.errors import OvnswapError, Refused
 
 _TODO = "run ovnswap status, fix the problems it reports, then rerun this command"
@@ -37,6 +38,25 @@ def select_sources(view: ClusterView, database: Database) -> dict[str, MemberSta
     if not sources:
         raise Refused(f"cannot back up {database}: no caught-up member has healthy storage", todo=_TODO)
     return dict(sorted(sources, key=lambda source: source[1].is_leader))
+
+
+def can_block_server(view: ClusterView, database: Database, node: str) -> bool:
+    """Check whether the server on ``node`` may stop responding for a long time, as it does during a large dump.
+
+    That is harmless for a follower if the other members keep quorum, and for a server that is not a member. It is also
+    harmless if the server reports that it has lost quorum, because there are no writes to stall.
+    """
+    status = dict(view.statuses(database)).get(node)
+    if status is None:
+        return False
+    pair = view.leader(database)
+    if pair is None:
+        return health.is_disconnected(status)
+    host, members = host_of(status.address), health.member_hosts(view, database)
+    if status.cluster_id != pair[1].cluster_id or host not in members:
+        return True
+    others = [other for other in members if other != host and health.is_voter(view, database, other)]
+    return not status.is_leader and len(others) >= health.majority(len(members))
 
 
 def _has_quorum(view: ClusterView, database: Database, leader: MemberStatus) -> bool:

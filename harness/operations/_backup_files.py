@@ -11,6 +11,7 @@ from pathlib import Path
 from harness.cluster import DATABASES, backup_file
 from harness.cluster._backup_loading import list_stored_rows, read_records, require_ovsdb_tool
 from harness.cluster._backup_repair import diagnose_loading
+from harness.cluster._copy_scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
 from harness.util.phrases import count_noun
@@ -62,7 +63,8 @@ def _verify_backup(path: Path) -> Check:
     except OSError as error:
         return Check(_CHECK_ID, REFUSED, f"cannot verify {path}: {error}", todo="check the free space in TMPDIR")
     seen = f"{path} loads completely: {count_noun(len(list_stored_rows(records)), 'row')} of {database}"
-    if len(records) <= 2:  # The schema and one snapshot.
+    is_snapshot = len(records) <= 2  # The first record is the schema.
+    if is_snapshot or records[-1] == CONVERTED_RECORD:
         return Check(_CHECK_ID, OK, seen)
     why = "if cluster-to-standalone created it from a member's file, an overwritten update may have changed a value"
     return Check(_CHECK_ID, WARN, f"{seen}, replayed from a log", why, "prefer a new backup from ovnswap backup")

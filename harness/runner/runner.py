@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
+from harness.cluster._timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
+from harness.cluster._timeouts import extend_timeout
 from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
@@ -34,13 +36,6 @@ MEMBERSHIP_VERBS = ("remove", "add", "replace")
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
-
-LOAD_SECONDS_PER_BYTE = 2.5e-6
-"""The extra time that a step gets for each byte of the database, in seconds on the executor's clock.
-
-It applies to steps in which a server loads its database from a peer or from disk. The value is three times the time
-per byte that was measured with 60 MB on a busy machine.
-"""
 
 SPLIT_BRAIN_TIMEOUT = 60.0
 """The seconds on the executor's clock for which a step keeps waiting after a second Raft cluster has appeared.
@@ -266,6 +261,7 @@ class Runner:
         self._finish(number, step, "done", started, reply)
 
     def _perform_step(self, number: int, step: Step, view: ClusterView) -> str:
+        self._database_size = max(self._database_size, *(view.file_bytes(database) or 0 for database in DATABASES))
         attempt = 1
         while True:
             view = self._await_precondition(number, step, view)
@@ -295,7 +291,7 @@ class Runner:
             return remaining is None or remaining.fatal
 
         with suppress(WaitTimeout):
-            self._executor.wait(ready, PRECONDITION_TIMEOUT, problem.seen)
+            self._executor.wait(ready, extend_timeout(PRECONDITION_TIMEOUT, self._database_size), problem.seen)
         if (remaining := step.blocked(view)) is None:
             return view
         if not self._has_changed_cluster:
@@ -332,9 +328,7 @@ class Runner:
             return waiting is None
 
         try:
-            self._executor.wait(
-                done, step.deadline + (LOAD_SECONDS_PER_BYTE * self._database_size if step.loads else 0.0), step.title
-            )
+            self._executor.wait(done, extend_timeout(step.deadline, self._database_size), step.title)
         except WaitTimeout as timeout:
             reason = f"{step.title}: {last}" if last else timeout.reason
             raise WaitTimeout(reason, timeout.timeout, is_step=True) from None

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster.addresses import host_of
+from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
@@ -349,9 +350,20 @@ class KubernetesExecutor(ClusterExecutor):
     def backup(self, database: Database, via: str) -> Reply:
         path = self.backup_directory / f"{via}-{database.file}.{self.api.server_now():%Y%m%dT%H%M%SZ}.backup"
         scratch = COPY_DIRECTORY if self.lock is not None else UNLOCKED_COPY
-        return self._run_in_container(
-            via, lambda container: ovsdb_commands.backup(self.api, container, database, path, scratch)
-        )
+
+        def copy(container: ContainerRef) -> Reply:
+            sizes = (report.file_bytes or 0 for report in self._last_reports.values() if report.database is database)
+            return ovsdb_commands.backup(
+                self.api,
+                container,
+                database,
+                path,
+                scratch,
+                file_bytes=max(sizes, default=None),
+                can_block_server=lambda: can_block_server(self.view(), database, via),
+            )
+
+        return self._run_in_container(via, copy)
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
         if names:

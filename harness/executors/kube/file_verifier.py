@@ -12,7 +12,16 @@ from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
-CHECK_FILE_SCRIPT = FREE_MEMORY_SCRIPT + LIMIT_MEMORY_SCRIPT + 'ovsdb-tool check-cluster "$1/$2"\n'
+CHECK_FILE_SCRIPT = f"""{FREE_MEMORY_SCRIPT}{LIMIT_MEMORY_SCRIPT}checksum=$(sha256sum "$1/$2" 2>/dev/null | cut -c -64)
+if [ -z "$checksum" ] || [ "$checksum" != "${{3:-}}" ]; then
+  ovsdb-tool check-cluster "$1/$2" >/dev/null || exit
+fi
+echo "$checksum"
+"""
+"""A script that checks the file ``$2`` in the directory ``$1``, and prints its checksum if it passes.
+
+``$3`` is the checksum from an earlier check. If the file still has that checksum, it is not loaded again.
+"""
 
 
 def check_file(name: str, run: Callable[[], ExecResult]) -> FileProblem | None:

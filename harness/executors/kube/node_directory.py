@@ -110,6 +110,8 @@ class NodeDirectories:
         self._installation = installation
         self._guard = guard
         self._may_create = may_create
+        self._checksums: dict[tuple[str, str], str] = {}
+        """The checksum with which each file last passed its check, by node and file name."""
         self._reserved: dict[str, ContainerRef] = {}
 
     def list_files(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
@@ -140,10 +142,15 @@ class NodeDirectories:
         If the check does not finish in a running pod, it is retried in a helper pod, which has more memory.
         """
         pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("app") not in DATA_PLANE_APPS]
-        arguments = CHECK_FILE_SCRIPT, (name,), DATABASE_TIMEOUT
-        problem = check_file(name, lambda: self._run_in_existing_pod(node, pods, *arguments))
+        arguments = CHECK_FILE_SCRIPT, (name, self._checksums.get((node, name), "")), DATABASE_TIMEOUT
+
+        def record_checksum(result: ExecResult) -> ExecResult:
+            self._checksums[node, name] = result.stdout_text.strip() if result.ok else ""
+            return result
+
+        problem = check_file(name, lambda: record_checksum(self._run_in_existing_pod(node, pods, *arguments)))
         if problem is not None and problem.state is not FileState.DAMAGED and self._may_create:
-            return check_file(name, lambda: self._read_in_new_pod(node, *arguments))
+            return check_file(name, lambda: record_checksum(self._read_in_new_pod(node, *arguments)))
         return problem
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:

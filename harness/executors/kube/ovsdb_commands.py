@@ -12,12 +12,13 @@ import json
 import re
 import shutil
 import zlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
-from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD
+from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
+from harness.cluster._timeouts import extend_timeout
 from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, strip_tool_output
@@ -94,18 +95,20 @@ fi
 _COMPRESS_SCRIPT = "pack() { if command -v gzip >/dev/null; then gzip -c; else cat; fi | base64; }"
 
 # The temporary file's name includes the shell's PID. A concurrent backup can therefore make this one fail by deleting
-# the directory, but cannot replace its data.
+# the directory, but cannot replace its data. $5 is set if the server may be blocked by a large dump.
 _BACKUP_SCRIPT = f"""size=$(du -k "$2" | cut -f 1)
-{LOAD}{DUMP}{CONVERT}
+{LOAD}{DUMP}{CONVERT}{SAVE_FILE}
 {_COMPRESS_SCRIPT}
 {FREE_MEMORY_SCRIPT}
 {_CHECK_DISK_SPACE}
 set +e
-if ! dump "$3" "$4" "$1/backup.$$" 2>/dev/null; then
+if [ -n "$5" ]; then
+  dump "$3" "$4" "$1/backup.$$" || exit
+elif [ "$size" -gt {MAX_SMALL_FILE_KIB} ] || ! dump "$3" "$4" "$1/backup.$$" 2>/dev/null; then
   rm -f "$1/backup.$$"
   {CHECK_MEMORY}
   {LIMIT_MEMORY_SCRIPT}
-  convert "$2" "$1/backup.$$" || exit
+  save_file "$3" "$1/backup.$$" || exit
 fi
 sha256sum < "$1/backup.$$"
 pack < "$1/backup.$$"
@@ -113,11 +116,12 @@ pack < "$1/backup.$$"
 
 # This script streams the clustered file without converting it, in constant memory. The server only appends to the file,
 # so its first $length bytes are a consistent log. If a compaction replaces the file during the transfer, the receiver
-# detects that from the length or the checksum.
-_BACKUP_CLUSTERED = f"""set -e
+# detects that from the length or the checksum. The header also has the index that the log must reach.
+_BACKUP_CLUSTERED = f"""{QUERY_SERVER}index=$(query_server "$2" | cut -d , -f 2)
+set -e
 {_COMPRESS_SCRIPT}
 length=$(wc -c < "$1")
-echo "$(head -c "$length" "$1" | sha256sum) $length"
+echo "$(head -c "$length" "$1" | sha256sum) ${{index:-0}} $length"
 head -c "$length" "$1" | pack
 """
 
@@ -214,24 +218,53 @@ def run(api: ApiServerClient, container: ContainerRef, *command: str) -> Reply:
 
 
 def backup(
-    api: ApiServerClient, container: ContainerRef, database: Database, path: Path, scratch: str = COPY_DIRECTORY
+    api: ApiServerClient,
+    container: ContainerRef,
+    database: Database,
+    path: Path,
+    scratch: str = COPY_DIRECTORY,
+    *,
+    file_bytes: int | None = None,
+    can_block_server: Callable[[], bool] = lambda: False,
 ) -> Reply:
     """Copy the database to the local file ``path`` in standalone format, and verify that OVSDB loads all of it.
 
-    The first of these methods that the container can afford is used:
+    The first of these methods that works is used:
 
-    1. The server provides its rows. This is also skipped if the server does not respond.
+    1. The server provides its rows, if the file is small.
     2. The member's file is converted in the container.
     3. The member's file is copied, and converted on this machine. If ovsdb-tool is not installed here, ``path`` is the
        clustered file, which holds the same data but was not loaded.
+    4. The server provides its rows, if ``can_block_server`` returns true. This covers a file that has a gap.
 
-    ``scratch`` is the name of the temporary directory in the container.
+    ``scratch`` is the name of the temporary directory in the container. ``file_bytes`` extends the timeouts.
     """
-    file = f"/etc/ovn/{database.file}"
+    file, timeout = f"/etc/ovn/{database.file}", extend_timeout(BACKUP_TIMEOUT, file_bytes)
+
+    def run_script(script: str, *arguments: str) -> ExecResult:
+        return pod_exec.run(api, container, ["sh", "-c", script, "backup", *arguments], timeout)
+
     arguments = f"/etc/ovn/{scratch}", file, database.value, database.schema
-    result = pod_exec.run(api, container, ["sh", "-c", _BACKUP_SCRIPT, "backup", *arguments], BACKUP_TIMEOUT)
-    if is_clustered := result.code in _OUT_OF_MEMORY:
-        result = pod_exec.run(api, container, ["sh", "-c", _BACKUP_CLUSTERED, "backup", file], BACKUP_TIMEOUT)
+    result = run_script(_BACKUP_SCRIPT, *arguments, "")
+    if result.code in _OUT_OF_MEMORY:
+        streamed = run_script(_BACKUP_CLUSTERED, file, database.value)
+        return _save_backup(api, container, database, path, streamed, is_clustered=True)
+    if result.verdict is ExecOutcome.NONZERO and can_block_server():
+        dumped = run_script(_BACKUP_SCRIPT, *arguments, "block")
+        result = dumped if dumped.ok else result  # The first error explains what is wrong with the file.
+    return _save_backup(api, container, database, path, result, is_clustered=False)
+
+
+def _save_backup(
+    api: ApiServerClient,
+    container: ContainerRef,
+    database: Database,
+    path: Path,
+    result: ExecResult,
+    *,
+    is_clustered: bool,
+) -> Reply:
+    """Verify the output of a backup script, and write it to ``path``."""
     if not result.ok:
         return to_reply(result)
     header, _, body = result.stdout.partition(b"\n")
@@ -258,7 +291,7 @@ def backup(
     if is_clustered and shutil.which("ovsdb-tool") is None:
         todo = f"install ovsdb-tool, then run: ovnswap convert {word(str(path))} NEW_FILE"
         api.notify(f"warning: {path} is a clustered file, and was not verified -> {todo}")
-    elif is_clustered and (error_text := backup_file.convert_to_standalone(path)):
+    elif is_clustered and (error_text := backup_file.convert_to_standalone(path, int(fields[-2]))):
         return Reply(1, f"the {database} file from {container.pod} cannot be converted: {error_text}")
     return Reply(0, str(path))
 

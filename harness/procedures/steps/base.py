@@ -78,7 +78,7 @@ class Step:
     In the text templates, ``{0.field}`` is replaced with the value of the step's field.
 
     Attributes:
-        deadline: The timeout, in seconds on the executor's clock.
+        deadline: The timeout, in seconds on the executor's clock. The runner extends it for a large database.
         safe_point: Whether the cluster can stay in the state after this step for a long time, such as a week.
         repeatable: Whether the action may be retried after a timeout, provided that the precondition still holds.
     """
@@ -96,10 +96,7 @@ class Step:
     done: ClassVar[str] = ""
     """The condition that an operator must verify before the next step."""
     loads: ClassVar[bool] = False
-    """Whether a server loads or receives an entire database during the step.
-
-    The runner then extends ``deadline`` according to the size of the database.
-    """
+    """Whether a server loads or receives an entire database during the step."""
     unseen: ClassVar[bool] = False
     """Whether the step's completion cannot be detected from a cluster view."""
     phase: ClassVar[PlanPhase | None] = None

@@ -1,9 +1,11 @@
 # Back up a database.
 
 # back_up nb|sb [NODE]: save a backup from NODE (default: the leader) in the
-# current directory. The server provides the rows, and the pod then loads the
-# copy with an invalid last record, which ovsdb-tool reports only if it has
-# accepted all others. If memory is short, the member's file is saved instead.
+# current directory. The server provides the rows only if there are few of them,
+# because it is blocked while it replies. Otherwise the pod converts the file by
+# Raft's rules. It then loads the copy with an invalid last record, which
+# ovsdb-tool reports only if it has accepted all others. If memory is short, the
+# member's file is saved instead.
 # The chmod is needed because Kube-OVN removes the execute permission from
 # directories in /etc/ovn when a pod starts.
 back_up() (
@@ -36,10 +38,51 @@ back_up() (
       socket=unix:/var/run/ovn/ovn$1_db.sock;
       ovsdb-client --timeout=120 backup "$socket" "$2" >"$3" && load "$3";
     );
+    convert() {
+      log=$2.log;
+      cat "$1" >"$log" || return;
+      end=$(($(wc -l <"$log") / 2 * 2));
+      key="\"index\":[0-9]+";
+      keys="^[{][^[]*$key|${key}[^]]*\$|\"(prev|commit)_index\":[0-9]+";
+      LC_ALL=C grep -naoE "$keys" "$log" >"$2.index" ||
+        { echo "cannot read the Raft log in $1" >&2; return 1; };
+      edits=$(awk -F : -v end="$end" -v need="${3:-0}" "\$1 > end { exit }
+        { i = \$0; sub(/.*index.:/, \"\", i); i += 0 }
+        /prev_index/ { last = i; next }
+        /commit_index/ { if (i <= last) next; i++ }
+        i > last + 1 { need = i; exit }
+        i <= last { printf \"%d,%dd;\", at[i] - 1, \$1 - 2 }
+        { at[i] = \$1; last = i }
+        END { if (last < need) { print last + 1; exit 1 } }" "$2.index") ||
+        { echo "gap in the Raft log: $1 lacks entry ${edits##*;}" >&2;
+          return 1; };
+      sed -i "$edits$((end + 1)),\$d" "$log" || return;
+      at=$(LC_ALL=C grep -naE "\"data\":[[][{].*[}],[{]" "$log" |
+        cut -d : -f 1 | tail -n 1);
+      if [ -n "$at" ]; then
+        sed -n "${at}p" "$log" | head -c 1000000 |
+          sed "s/^[^[]*.//; s/},{.*/}/" >"$2.schema" &&
+          ovsdb-tool create-cluster "$2.rest" "$2.schema" tcp:127.0.0.1:1 &&
+          tail -n "+$((at - 1))" "$log" >>"$2.rest" &&
+          mv "$2.rest" "$log" || return;
+      fi;
+      ovsdb-tool cluster-to-standalone "$2" "$2.log" && rm "$log" && load "$2";
+    };
+    query_server() {
+      socket=unix:/var/run/ovn/ovn$1_db.sock columns="connected index";
+      ovsdb-client --timeout=120 -f csv dump $socket _Server Database $columns |
+        grep -E "^(true|false),[0-9]+$";
+    } 2>/dev/null;
+    save_file() {
+      index=$(query_server "$1" | cut -d , -f 2);
+      convert "/etc/ovn/ovn$1_db.db" "$2" "$index" || return;
+      echo "OVSDB JSON 35 d9c53f361a31cfd8e175149d3eda814f92361a7b" >>"$2" &&
+        echo "{\"_comment\":\"verified by ovnswap\"}" >>"$2";
+    };
     cd /etc/ovn || exit;
     file=ovn$1_db.db d=ovnswap-copy;
     size=$(du -k "$file" | cut -f 1);
-    if [ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$size" ]; then
+    if [ "$(df -B 3K --output=avail . | tail -n 1)" -lt "$size" ]; then
       echo "no room for a copy" >&2; exit 1;
     fi;
     free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
@@ -53,7 +96,15 @@ back_up() (
       [ "$own" -gt "$free" ] 2>/dev/null || free=$own ;;
     esac;
     chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d;
-    if dump "$1" "$2" $d/db; then cat $d/db; else
+    if [ "$size" -le 2048 ] && dump "$1" "$2" $d/db; then cat $d/db;
+    elif (
+      ulimit -c 0;
+      [ -z "$free" ] || ulimit -v "$((free * 3 / 4 + 1))" 2>/dev/null;
+      save_file "$1" $d/new;
+    ); then cat $d/new;
+    elif query_server "$1" | grep -q ^false && dump "$1" "$2" $d/db; then
+      cat $d/db;
+    else
       echo "warning: saving the clustered file, which is not verified;" >&2;
       echo "to verify and convert it, run: ovnswap convert FILE NEW_FILE" >&2;
       cat "$file";

@@ -87,7 +87,7 @@ def backups(operators, tmp_path, monkeypatch) -> Backups:
 def replace_copies(monkeypatch, content) -> None:
     """Make each copy from a pod produce ``content(database)``."""
 
-    def copy(_api, _place, database, path, _scratch):
+    def copy(_api, _place, database, path, _scratch, **_options):
         path.write_bytes(content(database))
         return Reply(0, str(path))
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
+import shutil
 import subprocess
 import uuid
 from pathlib import Path
@@ -65,3 +67,23 @@ def test_check_file_classifies_records(tmp_path, records, expected):
 
 def test_file_is_unread_if_check_exceeds_free_memory(tmp_path):
     assert check(tmp_path, record(term=2, index=2), rows=40_000, free_mib=40) is FileState.UNREAD
+
+
+def test_check_skips_loading_only_while_checksum_is_unchanged(tmp_path):
+    assert check(tmp_path, record(term=2, index=2)) is None
+    file, tool = tmp_path / SB.file, tmp_path / "bin" / "ovsdb-tool"
+    tool.parent.mkdir()
+    tool.write_text(f'#!/bin/sh\necho >>{tmp_path}/loads\nexec {shutil.which("ovsdb-tool")} "$@"\n')
+    tool.chmod(0o755)
+    environment = {"PATH": f"{tool.parent}:{os.environ['PATH']}"}
+
+    def run(checksum):
+        command = ["sh", "-c", CHECK_FILE_SCRIPT, "sh", tmp_path, SB.file, checksum]
+        done = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
+        return done.returncode, done.stdout.strip(), len((tmp_path / "loads").read_text())
+
+    checksum = hashlib.sha256(file.read_bytes()).hexdigest()
+    assert run("") == (0, checksum, 1)
+    assert run(checksum) == (0, checksum, 1)
+    file.write_bytes(file.read_bytes().replace(b'"index"', b'"indxe"'))
+    assert run(checksum) == (1, "", 2)

@@ -77,10 +77,12 @@ class Server:
         self.directory = directory
         self.file = directory / "ovnnb_db.db"
         self.socket = directory / "ovnnb_db.sock"
+        self.log = directory / "log"
         self.process = None
 
     def start(self):
         options = ["-vconsole:off", "-vsyslog:off", f"--unixctl={self.directory}/ctl", f"--remote=punix:{self.socket}"]
+        options += ["-vfile:off", f"--log-file={self.log}"]
         # Python ignores SIGXFSZ. The server must inherit that, so that it survives a write to a full disk.
         self.process = subprocess.Popen(["ovsdb-server", *options, self.file], restore_signals=False)
         return self

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database, Report
-from harness.cluster.backup_sources import select_sources
+from harness.cluster.backup_sources import can_block_server, select_sources
 from harness.errors import ExitCode, OvnswapError, Refused
 from tests.support.views import healthy, names_of
 
@@ -59,3 +59,25 @@ def test_select_sources_reports_failed_query_instead_of_missing_leader():
     with pytest.raises(OvnswapError, match="Forbidden") as raised:
         select_sources(replace(healthy(3).view(), reports=reports), NB)
     assert raised.value.exit_code == ExitCode.FAILED
+
+
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        pytest.param(lambda: led_by_a(1), [], id="single member"),
+        pytest.param(lambda: led_by_a(2), [], id="two members"),
+        pytest.param(led_by_a, [B, C], id="healthy"),
+        pytest.param(lambda: led_by_a().kill(B), [], id="member down"),
+        pytest.param(lambda: led_by_a(5).kill(B), [C], id="one of five down"),
+        pytest.param(lambda: led_by_a().lagging(NB, B, 100), [B], id="lagging"),
+        pytest.param(lambda: led_by_a().tell(NB, A, role="follower", leader="unknown"), [], id="election"),
+        pytest.param(
+            lambda: led_by_a().kill(A).kill(B).tell(NB, C, status="disconnected from the cluster", leader="unknown"),
+            [C],
+            id="no quorum",
+        ),
+    ],
+)
+def test_can_block_server_excludes_leader_and_members_that_quorum_needs(cluster, expected):
+    view = cluster().view()
+    assert [node for node in (A, B, C) if can_block_server(view, NB, node)] == expected

@@ -54,7 +54,8 @@ def test_backup_limits_memory_and_falls_back_to_clustered_file(tmp_path):
     (tmp_path / "ovnnb_db.db").write_text("clustered")
     (tmp_path / "memory.max").write_text(f"{1000 << 20}\n")
     (tmp_path / "memory.current").write_text(f"{600 << 20}\n")
-    done = call(tmp_path, "back_up nb node1", f"{LIST_PODS}\n{RUN_HERE}", ovsdb_client="ulimit -v >limit; exit 134")
+    client = '[ "$2" != backup ] || ulimit -v >limit; exit 134'
+    done = call(tmp_path, "back_up nb node1", f"{LIST_PODS}\n{RUN_HERE}", ovsdb_client=client)
     assert done.returncode == 0, done.stderr
     assert int((tmp_path / "limit").read_text()) >> 10 == 200
     assert [path.read_text() for path in tmp_path.glob("*.backup")] == ["clustered"]
