@@ -387,7 +387,7 @@ def test_view_queries_only_running_ovn_central_containers(real):
 
 
 def test_backup_is_written_to_configured_directory(real, tmp_path, monkeypatch):
-    monkeypatch.setattr(ovsdb_commands, "backup", lambda _api, _place, _database, path, _scratch: path)
+    monkeypatch.setattr(ovsdb_commands, "backup", lambda _api, _place, _database, path, _scratch, **_: path)
     assert real.backup(NB, A).parent == tmp_path
 
 
