@@ -19,13 +19,15 @@ from copy import copy
 from dataclasses import replace
 from datetime import datetime
 from fnmatch import fnmatchcase
-from functools import partial
 from itertools import groupby, takewhile
 from typing import Any
 
 from harness.addons.lab.protocols import Sleep
 from harness.addons.lab.shell._awk.compiler import compile_program
+from harness.addons.lab.shell._awk.parser import check_assignable, unescape_string
 from harness.addons.lab.shell._awk.runtime import AwkState
+from harness.addons.lab.shell._grep import compile_grep_patterns, run_grep
+from harness.addons.lab.shell._sed import StreamEditor, parse_sed_script
 from harness.addons.lab.shell.expressions import apply_printf, to_number, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes
 from harness.addons.lab.shell.interpreter import (
@@ -304,106 +306,59 @@ async def grep(call: ProgramCall) -> int:
     options |= {"egrep": {"E": ""}, "fgrep": {"F": ""}}.get(call.name, {})
     if "e" not in options and not rest:
         return call.fail("usage: grep [OPTION]... PATTERNS [FILE]...", 2)
-    patterns = (options["e"] if "e" in options else rest.pop(0)).split("\n")
-    to_regex = (
-        re.escape
-        if "F" in options
-        else str
-        if "P" in options
-        else partial(translate_posix_regex, extended="E" in options)
-    )
-    template = "^(?:{})$" if "x" in options else r"(?<!\w)(?:{})(?!\w)" if "w" in options else "{}"
-    before, _, kept = template.format("|".join(map(to_regex, patterns))).rpartition(r"\K")
-    compiled = re.compile(f"{before}(?P<kept>{kept})", re.I if "i" in options else 0)
+    regex = compile_grep_patterns((options["e"] if "e" in options else rest.pop(0)).split("\n"), options)
     try:
-        lines = await _read_lines(call, rest)
+        files = [await _read_lines(call, [path]) for path in rest or ["-"]]
     except NoFile as problem:
+        if rest[1:]:
+            raise Unknown("grep with several files, one of which is missing: not supported by the lab") from None
         return call.fail(str(problem), 2, cause=problem)
-    matches = [index for index, line in enumerate(lines) if (compiled.search(line) is None) == ("v" in options)]
-    matches = matches[: 1 if "q" in options else int(options.get("m", len(matches)))]
+    if files[1:] and "q" not in options and ("h" not in options or options.keys() & {*"ABcmn"}):
+        raise Unknown("grep with several files: not supported by the lab")
+    lines = [line for file in files for line in file]
+    matches, output = run_grep(regex, lines, options)
     if matches and options.keys() & {"q", "m"}:
         call.shell.watcher.taken = sum(len(line) + 1 for line in lines[: matches[-1] + 1])
-    context = {
-        index + offset for index in matches for offset in range(-int(options.get("B", 0)), int(options.get("A", 0)) + 1)
-    }
-    selected = [(index, line) for index, line in enumerate(lines) if index in context]
-    if "o" in options:
-        selected = [(at, match["kept"]) for at, line in selected for match in compiled.finditer(line) if match["kept"]]
-    output = [f"{index + 1}:{line}" if "n" in options else line for index, line in selected]
-    call.write_lines([] if "q" in options else [str(len(matches))] if "c" in options else output)
+    call.write_lines(output)
     return int(not matches)
-
-
-_SED_ADDRESS_PATTERN = r"\d+|\$|/(?:\\.|[^/])*/"
-_SED_COMMAND_PATTERN = re.compile(
-    rf"[\s;]*(?P<first>{_SED_ADDRESS_PATTERN})?(?:,(?P<last>{_SED_ADDRESS_PATTERN}))? *(?P<not>!?)"
-    r"(?:(?P<verb>[pdq{}])|"
-    r"s(?P<sign>.)(?P<old>(?:\\.|.)*?)(?P=sign)(?P<new>(?:\\.|.)*?)(?P=sign)(?P<flags>[gp]*))(?:\s*$|\s*[;\n]|(?<=\{))"
-)
-
-
-def _normalize_sed_address(script: str) -> str:
-    r"""Return ``script`` with an address that has a custom delimiter, ``\|PATTERN|{``, in the form ``/PATTERN/{``."""
-    match = re.match(r"\\\|([^|]*)\|(?=\{)", script)
-    return "/{}/{}".format(match[1].replace("/", r"\/"), script[match.end() :]) if match else script
 
 
 async def sed(call: ProgramCall) -> int:
     """Implement the sed commands ``s``, ``p``, ``d`` and ``q``, with addresses and blocks that are not nested."""
     options, rest = split_options(call.words, "e", "nEri")
-    script = _normalize_sed_address(options["e"] if "e" in options else rest.pop(0))
-    commands, to_regex = (
-        [*_SED_COMMAND_PATTERN.finditer(script)],
-        partial(translate_posix_regex, extended=bool({"E", "r"} & options.keys())),
-    )
-    braces = "".join(edit["verb"] for edit in commands if edit["verb"] in ("{", "}"))
-    if "".join(edit[0] for edit in commands) != script or braces.replace("{}", ""):
-        raise Unknown(f"sed {script}: not supported by the lab")
-    lines, output, open_ranges, verb = await _read_lines(call, rest), list[str](), set[int](), ""
-
-    def matches_address(address: str) -> bool:
-        if address[0] == "/":
-            return re.search(to_regex(address[1:-1]), line) is not None
-        return address in (str(line_number), "$" * (line_number == len(lines)))
-
-    for line_number, read in enumerate(lines, 1):  # noqa: B007
-        line, verb, is_skipping_block = read, "", False
-        for edit in commands:
-            if is_skipping_block:
-                is_skipping_block = edit["verb"] != "}"
-                continue
-            inside = edit.start() in open_ranges
-            is_selected = inside or not edit["first"] or matches_address(edit["first"])
-            open_ranges = open_ranges | {edit.start()} if is_selected and edit["last"] else open_ranges
-            open_ranges -= {edit.start()} if inside and matches_address(edit["last"]) else set()
-            if is_selected is bool(edit["not"]):
-                is_skipping_block = edit["verb"] == "{"
-                continue
-            verb = edit["verb"]
-            if not verb:
-                new = re.sub(r"\\([^\dnt\\])|&", lambda match: match[1] or r"\g<0>", edit["new"])
-                call.shell.check_size_limits(len(line) * len(new) // 8)
-                line, count = re.subn(to_regex(edit["old"]), new, line, count="g" not in edit["flags"])
-                verb = "p" if count and "p" in edit["flags"] else ""
-            output += [line] * (verb == "p")
-            if verb in ("d", "q"):
-                break
-        output += [line] * ("n" not in options and verb != "d")
-        if verb == "q":
-            break
+    commands = parse_sed_script(options["e"] if "e" in options else rest.pop(0))
+    has_backup_suffix = any(re.match("-[nEr]*i.", word) for word in call.words)
+    if has_backup_suffix or rest[1:] or ("i" in options and not rest):
+        raise Unknown(f"sed {' '.join(call.words)[:80]}: not supported by the lab")
+    try:
+        text = (await _read_input(call, rest)).decode(errors="replace")
+    except NoFile as problem:
+        return call.fail(f"can't read {problem}", 2, cause=problem)
+    editor = StreamEditor(commands, bool({"E", "r"} & options.keys()), call.shell.check_size_limits)
+    output = editor.edit(text, is_quiet="n" in options)
     if "i" in options:
-        call.shell.files.write(rest[0], "".join(f"{line}\n" for line in output).encode())
+        call.shell.files.write(rest[0], output.encode())
     else:
-        call.write_lines(output)
+        call.write(output)
     return 0
 
 
 async def awk(call: ProgramCall) -> int:
     options, (text, *paths) = split_options(call.words, "Fv", "")
-    assignments = dict(unescape(assignment).partition("=")[::2] for assignment in options.get("v", "").split("\n"))
-    program = compile_program(text)
-    state = AwkState({"FS": unescape(options.get("F", " ")), **assignments}, call.shell.check_size_limits)
-    lines = await _read_lines(call, paths) if program.reads_input else []
+    variables = {"FS": unescape_string(options.get("F", " "))}
+    for assignment in options["v"].split("\n") if "v" in options else ():
+        name, separator, value = assignment.partition("=")
+        check_assignable(name if separator else "")
+        variables[name] = unescape_string(value)
+    if any("=" in path for path in paths):
+        raise Unknown("an assignment after the awk program: not supported by the lab")
+    program, state = compile_program(text), AwkState(variables, call.shell.check_size_limits)
+    lines = []
+    try:
+        for path in (paths or ["-"]) if program.reads_input else ():
+            lines += await _read_lines(call, [path])
+    except NoFile as problem:
+        return call.fail(f"cannot open {problem}", 2, cause=problem)
     code, exited_at = program.run(state, lines)
     if exited_at is not None:
         call.shell.watcher.taken = sum(len(line) + 1 for line in lines[:exited_at])

@@ -7,6 +7,9 @@ import re
 from collections.abc import Callable, MutableMapping
 from typing import Any
 
+from harness.addons.lab.shell._regex import translate_posix_regex as translate_posix_regex  # noqa: PLC0414
+from harness.addons.lab.shell._unknown import Unknown as Unknown  # noqa: PLC0414
+
 SyntaxTree = tuple[Any, ...]
 Value = str | float
 MAX_VALUE_LENGTH = 1 << 22
@@ -31,31 +34,6 @@ _OPERATORS_BY_PRECEDENCE = (
 )
 _OPERATOR_PRECEDENCE = {sign: rank for rank, signs in enumerate(_OPERATORS_BY_PRECEDENCE) for sign in signs}
 _COMPARISON_FUNCTIONS = {"==": "eq", "!=": "ne", "<": "lt", "<=": "le", ">": "gt", ">=": "ge"}
-_POSIX_CHARACTER_CLASSES = {"alnum": "A-Za-z0-9", "alpha": "A-Za-z", "digit": "0-9", "space": r"\s", "blank": r" \t"}
-_POSIX_CHARACTER_CLASSES |= {"xdigit": "0-9A-Fa-f", "lower": "a-z", "upper": "A-Z"}
-
-
-class Unknown(Exception):
-    """A feature that the lab's shell or one of its programs does not support."""
-
-
-def translate_posix_regex(text: str, *, extended: bool = True) -> str:
-    """Translate a POSIX regular expression to Python syntax."""
-
-    def part(match: re.Match[str]) -> str:
-        token = match[0]
-        if token[0] == "[" and len(token) > 1:
-            inside = re.sub(
-                r"\[:(\w+):\]|\[",
-                lambda char_class: _POSIX_CHARACTER_CLASSES[char_class[1]] if char_class[1] else r"\[",
-                token[1:-1],
-            )
-            return f"[{inside}]"
-        if token[-1] in "|(){}+?" and not extended:
-            return token[-1] if len(token) > 1 else f"\\{token}"
-        return r"\b" if token in (r"\<", r"\>") else token
-
-    return re.sub(r"\[\^?\]?(?:\[:\w+:\]|[^]])*\]|\\.|.", part, text)
 
 
 def unescape(text: str) -> str:

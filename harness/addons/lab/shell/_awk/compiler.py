@@ -9,9 +9,10 @@ from functools import lru_cache
 from typing import Any
 
 from harness.addons.lab.shell._awk import runtime
-from harness.addons.lab.shell._awk.parser import ASSIGNMENTS, COMPARISONS, CONCATENATION, AwkParser
-from harness.addons.lab.shell._awk.runtime import UNSET, AwkState, InputText, as_number, is_numeric, is_true
-from harness.addons.lab.shell.expressions import Left, SyntaxTree, Unknown, Value, apply_printf, to_text
+from harness.addons.lab.shell._awk.parser import ASSIGNMENTS, COMPARISONS, CONCATENATION, AwkParser, check_assignable
+from harness.addons.lab.shell._awk.runtime import UNSET, AwkState, InputText, as_number, as_text, is_numeric, is_true
+from harness.addons.lab.shell._regex import compile_regex
+from harness.addons.lab.shell.expressions import Left, SyntaxTree, Unknown, Value
 
 _Expression = Callable[[AwkState], Any]
 _Statement = Callable[[AwkState], str | None]
@@ -48,11 +49,11 @@ class AwkProgram:
                 state.set_line(line)
                 self._run_main(state)
         except Left as jump:
-            code, exited_at = jump.args[1], count
+            code, exited_at = _read_exit_code(jump, code), count
         try:
             self._end(state)
         except Left as jump:
-            code = jump.args[1] or code
+            code = _read_exit_code(jump, code)
         return code, exited_at
 
     def _run_main(self, state: AwkState) -> None:
@@ -61,6 +62,14 @@ class AwkProgram:
         except Left as jump:
             if jump.args[0] != "next":
                 raise
+
+
+def _read_exit_code(jump: Left, previous: int) -> int:
+    """Return the code of an ``exit`` statement. Without an argument, it keeps the ``previous`` code."""
+    keyword, code = jump.args
+    if keyword != "exit":
+        raise Unknown("next in awk's BEGIN or END: not supported by the lab")
+    return previous if code is None else int(code) % 256
 
 
 compile_program = lru_cache(maxsize=128)(AwkProgram)
@@ -88,7 +97,7 @@ class _Compiler:
         if kind in ("print", "printf"):
             return self._compile_print(kind, operands)
         if kind in ("next", "exit", "break", "continue", "return"):
-            return self._compile_jump(kind, self._compile(operands[0] if operands else ("value", UNSET)))
+            return self._compile_jump(kind, self._compile(operands[0]) if operands else None)
         expression = self._compile(tree)
 
         def evaluate(state: AwkState) -> None:
@@ -134,7 +143,7 @@ class _Compiler:
         def run(state: AwkState) -> str | None:
             for key in [*array(state)]:
                 state.spend(0)
-                assign(state, InputText(key))
+                assign(state, key)
                 if (jump := body(state)) in ("break", "return"):
                     return None if jump == "break" else jump
             return None
@@ -154,22 +163,24 @@ class _Compiler:
         return run
 
     def _compile_print(self, kind: str, operands: Sequence[SyntaxTree]) -> _Statement:
-        arguments = [self._compile_text(tree) for tree in operands or [("field", ("value", 0.0))]]
+        arguments = [self._compile(tree) for tree in operands or [("field", ("value", 0.0))]]
 
         def run(state: AwkState) -> None:
-            texts = [argument(state) for argument in arguments]
+            values = [argument(state) for argument in arguments]
             if kind == "printf":
-                state.write(apply_printf(texts[0], texts[1:]))
+                state.write(runtime.format_values(*values))
             else:
-                state.write(state.variables["OFS"].join(texts) + state.variables["ORS"])
+                state.write(
+                    as_text(state.variables["OFS"]).join(map(as_text, values)) + as_text(state.variables["ORS"])
+                )
 
         return run
 
-    def _compile_jump(self, kind: str, value: _Expression) -> _Statement:
+    def _compile_jump(self, kind: str, value: _Expression | None) -> _Statement:
         def run(state: AwkState) -> str:
             if kind in ("next", "exit"):
-                raise Left(kind, int(as_number(value(state))))
-            state.result = value(state)
+                raise Left(kind, value and as_number(value(state)))
+            state.result = value(state) if value else UNSET
             return kind
 
         return run
@@ -183,9 +194,9 @@ class _Compiler:
         name, scope = tree[1], self._select_scope(tree[1])
 
         def find(state: AwkState) -> dict[str, Value]:
-            variables = scope(state)
-            if not isinstance(array := variables.get(name), dict):
-                array = variables[name] = {}
+            array = scope(state).setdefault(name, {})
+            if not isinstance(array, dict):  # This includes an unset variable that was passed to a function.
+                raise Unknown(f"awk's variable {name} as an array: not supported by the lab")
             return array
 
         return find
@@ -193,13 +204,14 @@ class _Compiler:
     def _compile_setter(self, tree: SyntaxTree) -> _Setter:
         if tree[0] == "name":
             name, scope = tree[1], self._select_scope(tree[1])
+            check_assignable(name)
             return lambda state, value: operator.setitem(scope(state), name, value)
         if tree[0] == "item":
             array, key = self._compile_array(tree[1]), self._compile_text(tree[2])
             return lambda state, value: operator.setitem(array(state), key(state), value)
         if tree[0] == "field":
             index = self._compile(tree[1])
-            return lambda state, value: state.set_field(int(as_number(index(state))), to_text(value))
+            return lambda state, value: state.set_field(int(as_number(index(state))), value)
         raise Unknown("an awk assignment to a value that is not a variable: not supported by the lab")
 
     def _compile_variable(self, tree: SyntaxTree) -> _Expression:
@@ -213,13 +225,16 @@ class _Compiler:
         return lambda state: state.get_field(int(as_number(index(state))))
 
     def _compile_assignment(self, sign: str, target: SyntaxTree, source: SyntaxTree) -> _Expression:
-        assign, value = (
-            self._compile_setter(target),
-            self._compile(source if sign == "=" else (sign[0], target, source)),
-        )
+        assign, value = self._compile_setter(target), self._compile(source)
+        if sign != "=":
+            _reject_side_effects(target)
+        current, calculate = self._compile(target), _CALCULATE.get(sign[0])
 
         def evaluate(state: AwkState) -> Any:
-            assign(state, result := value(state))
+            result = value(state)  # awk evaluates the right side first.
+            if calculate is not None:
+                result = calculate(as_number(current(state)), as_number(result))
+            assign(state, result)
             return result
 
         return evaluate
@@ -227,9 +242,12 @@ class _Compiler:
     # -- Expressions --
 
     def _compile_text(self, tree: SyntaxTree) -> Callable[[AwkState], str]:
-        """Compile an expression whose value is used as a string. A regular expression stands for its pattern."""
-        value = self._compile(("value", tree[1]) if tree[0] == "regex" else tree)
-        return lambda state: to_text(value(state))
+        value = self._compile(tree)
+        return lambda state: as_text(value(state))
+
+    def _compile_pattern(self, tree: SyntaxTree) -> Callable[[AwkState], str]:
+        """Compile an expression that is used as a regular expression. Elsewhere, a literal one tests the line."""
+        return self._compile_text(("value", tree[1]) if tree[0] == "regex" else tree)
 
     def _compile(self, tree: SyntaxTree) -> _Expression:
         kind, *operands = tree
@@ -250,8 +268,8 @@ class _Compiler:
 
     def _compile_text_operator(self, kind: str, operands: Sequence[Any]) -> _Expression:
         if kind == "regex":
-            search = runtime.compile_regex(operands[0]).search
-            return lambda state: 0.0 if search(state.fields[0]) is None else 1.0
+            search = compile_regex(operands[0], "awk").search
+            return lambda state: 0.0 if search(state.line) is None else 1.0
         texts = [self._compile_text(operand) for operand in operands]
         if kind == "list":
             return lambda state: runtime.SUBSCRIPT_SEPARATOR.join([text(state) for text in texts])
@@ -260,9 +278,13 @@ class _Compiler:
             array = self._compile_array(operands[1])
             return lambda state: float(left(state) in array(state))
         if kind != CONCATENATION:
-            return lambda state: float(
-                (runtime.compile_regex(right(state)).search(left(state)) is None) != (kind == "~")
-            )
+            pattern = self._compile_pattern(operands[1])
+
+            def match(state: AwkState) -> float:
+                text = left(state)
+                return float((compile_regex(pattern(state), "awk").search(text) is None) != (kind == "~"))
+
+            return match
 
         def concatenate(state: AwkState) -> str:
             state.spend(len(text := f"{left(state)}{right(state)}"))
@@ -272,7 +294,7 @@ class _Compiler:
 
     def _compile_call(self, name: str, operands: Sequence[SyntaxTree]) -> _Expression:
         if name in ("sub", "gsub"):
-            return self._compile_substitution(int(name == "sub"), *operands)
+            return self._compile_substitution(name == "gsub", *operands)
         if name == "split":
             return self._compile_split(*operands)
         arguments, functions = [self._compile(operand) for operand in operands], self._functions
@@ -282,7 +304,7 @@ class _Compiler:
             if name == "length" and values and isinstance(values[0], dict):
                 return float(len(values[0]))
             if name not in functions:
-                return runtime.call_built_in(state, name, [to_text(value) for value in values])
+                return runtime.call_built_in(state, name, values)
             state.spend(0)
             (parameters, body), outer = functions[name], state.parameters
             state.parameters = dict(zip(parameters, values, strict=False))
@@ -293,13 +315,14 @@ class _Compiler:
 
         return call
 
-    def _compile_substitution(self, limit: int, *operands: SyntaxTree) -> _Expression:
-        old, new = map(self._compile_text, operands[:2])
+    def _compile_substitution(self, is_global: bool, *operands: SyntaxTree) -> _Expression:
+        old, new = self._compile_pattern(operands[0]), self._compile_text(operands[1])
         target = operands[2] if operands[2:] else ("field", ("value", 0.0))
+        _reject_side_effects(target)
         value, assign = self._compile(target), self._compile_setter(target)
 
         def call(state: AwkState) -> float:
-            text, count = runtime.substitute(state, old(state), new(state), value(state), limit)
+            text, count = runtime.substitute(state, old(state), new(state), value(state), is_global=is_global)
             if count:
                 assign(state, text)
             return float(count)
@@ -308,7 +331,9 @@ class _Compiler:
 
     def _compile_split(self, *operands: SyntaxTree) -> _Expression:
         text, array = self._compile_text(operands[0]), self._compile_array(operands[1])
-        separator = self._compile_text(operands[2] if operands[2:] else ("name", "FS"))
+        source = operands[2] if operands[2:] else ("name", "FS")
+        # The parentheses keep a regular expression of one character from being taken literally.
+        separator = self._compile_text(("value", f"({source[1]})") if source[0] == "regex" else source)
 
         def call(state: AwkState) -> float:
             parts, items = runtime.split_text(text(state), separator(state)), array(state)
@@ -318,6 +343,15 @@ class _Compiler:
             return float(len(parts))
 
         return call
+
+
+def _reject_side_effects(target: SyntaxTree) -> None:
+    """Raise :class:`Unknown` if evaluating ``target`` may change a variable, because it would be evaluated twice."""
+    if target[0] in ASSIGNMENTS or (target[0] == "call" and target[1] not in runtime.PURE_FUNCTIONS):
+        raise Unknown("a side effect in the target of an awk assignment: not supported by the lab")
+    for operand in target[1:]:
+        if isinstance(operand, tuple):
+            _reject_side_effects(operand)
 
 
 def _combine_numbers(sign: str, left: _Expression, right: _Expression) -> _Expression:
@@ -331,7 +365,7 @@ def _combine_numbers(sign: str, left: _Expression, right: _Expression) -> _Expre
         first, second = left(state), right(state)
         if is_numeric(second) and is_numeric(first):
             return float(compare(as_number(first), as_number(second)))
-        return float(compare(to_text(first), to_text(second)))
+        return float(compare(as_text(first), as_text(second)))
 
     return evaluate
 

@@ -9,7 +9,8 @@ from typing import NoReturn
 from harness.addons.lab.shell.expressions import SyntaxTree, Unknown, unescape
 
 _TOKEN_PATTERN = re.compile(
-    r'(?:[ \t]|\\\n|#.*)*("(?:\\.|[^"\\])*"|\d+\.?\d*|\w+|\+\+|--|&&|\|\||!~|>>|[-+*/%=!<>]=|[\s\S]|$)'
+    r'(?:[ \t]|\\\n|#.*)*("(?:\\.|[^"\\])*"|\d+\.?\d*(?:[eE][-+]?\d+)?(?![xX])|\w+|'
+    r"\+\+|--|&&|\|\||!~|>>|[-+*/%=!<>]=|[\s\S]|$)"
 )
 _REGEX_PATTERN = re.compile(r"((?:\\.|\[\^?\]?[^]]*\]|[^/\\])*)/")
 _STARTS_OPERAND = re.compile(r'[\w"$(]')
@@ -18,7 +19,13 @@ COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")
 CONCATENATION = " "
 _LEVELS = (ASSIGNMENTS, ("?",), ("||",), ("&&",), ("in",), ("~", "!~"), COMPARISONS, (CONCATENATION,), "+-", "*/%")
 _PRECEDENCE = {sign: level for level, signs in enumerate(_LEVELS) for sign in signs}
-_RESERVED_WORDS = ("in", "getline", "do", "else", "function", "BEGIN", "END")
+_KEYWORDS = ("if", "for", "while", "print", "printf", "next", "break", "continue", "exit", "return", "delete")
+_RESERVED_WORDS = ("in", "getline", "do", "else", "function", "BEGIN", "END", "nextfile", "func", *_KEYWORDS)
+_UNSUPPORTED_VARIABLES = frozenset(
+    ("ARGC", "ARGIND", "ARGV", "BINMODE", "CONVFMT", "ENVIRON", "ERRNO", "FIELDWIDTHS", "FILENAME", "FNR", "FPAT")
+) | {"IGNORECASE", "OFMT", "PROCINFO", "RLENGTH", "RS", "RSTART", "RT"}
+_READ_ONLY_VARIABLES = ("NF", "NR", "SUBSEP")
+"""The special variables for which an assignment would have effects that the lab does not implement."""
 _STATEMENT_ENDS = (";", "\n", "}", "")
 _EMPTY: SyntaxTree = ("block",)
 _ONE: SyntaxTree = ("value", 1.0)
@@ -39,6 +46,7 @@ class AwkParser:
         self._text, self._offset, self._next = text, 0, ""
         self._is_printing = False
         """Whether ``>`` would redirect the output of a ``print`` statement."""
+        self._allows_next = True
         self._take()
 
     def parse_program(self) -> ProgramTree:
@@ -51,11 +59,15 @@ class AwkParser:
                 parameters = [parameter[1] for parameter in self._parse_list("(", ")")]
                 program.functions[name] = parameters, self._parse_statement()
             elif when := self._accept("BEGIN", "END"):
+                self._allows_next = False
                 (program.begin if when == "BEGIN" else program.end).append(self._parse_statement())
+                self._allows_next = True
             elif self._next == "{":
                 program.main.append(self._parse_statement())
             else:
                 condition = self._parse_expression()
+                if self._next not in ("{", ";", "\n", ""):
+                    self._reject()
                 action = self._parse_statement() if self._next == "{" else ("print",)
                 program.main.append(("if", condition, action, _EMPTY))
         return program
@@ -82,13 +94,10 @@ class AwkParser:
 
     def _parse_statement(self) -> SyntaxTree:
         self._skip("\n")
-        keyword = self._accept(
-            *("{", ";", "if", "for", "while", "print", "printf"),
-            *("next", "break", "continue", "exit", "return", "delete"),
-        )
+        keyword = self._accept("{", ";", *_KEYWORDS)
         match keyword:
             case "":
-                return self._parse_expression()
+                statement = self._parse_expression()
             case ";":
                 return _EMPTY
             case "{":
@@ -96,8 +105,12 @@ class AwkParser:
             case "if" | "for" | "while":
                 return self._parse_for() if keyword == "for" else self._parse_conditional(keyword)
             case "print" | "printf":
-                return self._parse_print(keyword)
-        return (keyword,) if self._next in _STATEMENT_ENDS else (keyword, self._parse_expression())
+                statement = self._parse_print(keyword)
+            case _:
+                statement = (keyword,) if self._next in _STATEMENT_ENDS else (keyword, self._parse_expression())
+        if self._next not in _STATEMENT_ENDS or (keyword == "next" and not self._allows_next):
+            self._reject()
+        return statement
 
     def _parse_block(self) -> SyntaxTree:
         statements = []
@@ -199,12 +212,26 @@ class AwkParser:
         if token == "$":
             return "field", self._parse_operand()
         if re.match(r'"[\s\S]|\d', token):
-            return "value", unescape(token[1:-1]) if token[0] == '"' else float(token)
-        if not token.isidentifier() or token in _RESERVED_WORDS:
+            return "value", unescape_string(token[1:-1]) if token[0] == '"' else float(token)
+        if not token.isidentifier() or token in _RESERVED_WORDS or token in _UNSUPPORTED_VARIABLES:
             self._reject()
         if is_call or token == "length":
             return "call", token, *(self._parse_list("(", ")") if self._next == "(" else ())
         return ("item", ("name", token), _group(self._parse_list("[", "]"))) if self._next == "[" else ("name", token)
+
+
+def check_assignable(name: str) -> None:
+    """Raise :class:`Unknown` if the lab cannot assign a value to the variable ``name`` as awk would."""
+    if not name.isidentifier() or name in _UNSUPPORTED_VARIABLES or name in _READ_ONLY_VARIABLES:
+        raise Unknown(f"an assignment to awk's variable {name}: not supported by the lab")
+
+
+def unescape_string(text: str) -> str:
+    """Replace the escape sequences of an awk string. Raise :class:`Unknown` for those that the lab does not know."""
+    for sequence in re.findall(r"\\(?:0[0-7]{3}|.)", text):
+        if len(sequence) > 2 or sequence[1] in "abefvx":
+            raise Unknown(f"{sequence} in an awk string: not supported by the lab")
+    return unescape(text)
 
 
 def _group(items: list[SyntaxTree]) -> SyntaxTree:

@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from functools import lru_cache
 from typing import Any
 
-from harness.addons.lab.shell.expressions import Unknown, Value, apply_printf, to_number, to_text, translate_posix_regex
+from harness.addons.lab.shell._regex import compile_regex, find_matches, replace_matches
+from harness.addons.lab.shell.expressions import Unknown, Value, to_text
 
-_NUMBER_PATTERN = re.compile(r"\s*[-+]?(?:\d+\.?\d*|\.\d+)\s*")
+_NUMBER_PATTERN = re.compile(r"\s*[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?\s*", re.ASCII)
+_HEXADECIMAL_PATTERN = re.compile(r"\s*[-+]?0[xX][0-9a-fA-F]")
+_FIELD_PATTERN = re.compile(r"[^ \t\n]+")
+_FORMAT_PATTERN = re.compile(r"%%|%-?\d{0,3}(?:\.\d{1,3})?[sdif]|(?P<unknown>%.?)")
+_MAX_INTEGER = 2**31 - 1
+"""The largest number that mawk and gawk print in the same way."""
+PURE_FUNCTIONS = ("length", "index", "substr", "int", "tolower", "toupper", "sprintf")
 SUBSCRIPT_SEPARATOR = "\x1c"
 
 
@@ -28,30 +34,39 @@ class AwkState:
 
     def __init__(self, variables: Mapping[str, str], spend: Callable[[int], None]) -> None:
         self.variables: dict[str, Any] = {"FS": " ", "OFS": " ", "ORS": "\n", "SUBSEP": SUBSCRIPT_SEPARATOR}
+        self.variables |= {"NF": 0.0, "NR": 0.0}
         self.variables |= {name: InputText(value) for name, value in variables.items()}
         self.parameters: dict[str, Any] = {}
         self.spend = spend
-        self.fields = [""]
+        self.line = ""
+        self._fields: list[Any] = [self.line]
+        """The values of ``$0``, ``$1`` and so on. A field keeps the type of the value that was assigned to it."""
         self.printed: list[str] = []
         self.result: Value = UNSET
         """The value of the last ``return`` statement."""
 
     def set_line(self, line: str) -> None:
-        self.fields = [line, *split_text(line, self.variables["FS"])]
-        self.variables["NF"] = float(len(self.fields) - 1)
+        self.line = line
+        self._fields = [*map(InputText, [line, *split_text(line, as_text(self.variables["FS"]))])]
+        self.variables["NF"] = float(len(self._fields) - 1)
 
-    def get_field(self, index: int) -> Value:
-        return InputText(self.fields[index]) if index < len(self.fields) else ""
+    def get_field(self, index: int) -> Any:
+        if index < 0:
+            raise Unknown("a negative field number in awk: not supported by the lab")
+        return self._fields[index] if index < len(self._fields) else ""
 
-    def set_field(self, index: int, text: str) -> None:
+    def set_field(self, index: int, value: Value) -> None:
+        if index < 0:
+            raise Unknown("a negative field number in awk: not supported by the lab")
         if not index:
-            self.set_line(text)
+            self.set_line(as_text(value))
+            self._fields[0] = value
             return
         self.spend(index)
-        self.fields += [""] * (index + 1 - len(self.fields))
-        self.fields[index] = text
-        self.fields[0] = self.variables["OFS"].join(self.fields[1:])
-        self.variables["NF"] = float(len(self.fields) - 1)
+        self._fields += [""] * (index + 1 - len(self._fields))
+        self._fields[index] = value
+        self._fields[0] = self.line = as_text(self.variables["OFS"]).join(map(as_text, self._fields[1:]))
+        self.variables["NF"] = float(len(self._fields) - 1)
 
     def write(self, text: str) -> None:
         self.spend(len(text))
@@ -59,7 +74,27 @@ class AwkState:
 
 
 def as_number(value: Value) -> float:
-    return value if type(value) is float else to_number(value)
+    if type(value) is float:
+        return value
+    text = as_text(value)
+    if _HEXADECIMAL_PATTERN.match(text):  # mawk converts such a string, but gawk does not.
+        raise Unknown(f"the number {text[:80]} in awk: not supported by the lab")
+    match = _NUMBER_PATTERN.match(text)
+    return float(match[0]) if match else 0.0
+
+
+def as_text(value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    if isinstance(value, dict):
+        raise Unknown("an awk array as a value: not supported by the lab")
+    return to_text(_check_range(value))
+
+
+def _check_range(number: float) -> float:
+    if abs(number) > _MAX_INTEGER:
+        raise Unknown(f"the number {number:g} as an awk string: not supported by the lab")
+    return number
 
 
 def is_numeric(value: Value) -> bool:
@@ -69,42 +104,66 @@ def is_numeric(value: Value) -> bool:
 
 
 def is_true(value: Value) -> bool:
-    return bool(to_number(value) if type(value) is InputText and is_numeric(value) else value)
-
-
-@lru_cache(maxsize=256)
-def compile_regex(text: str) -> re.Pattern[str]:
-    return re.compile(translate_posix_regex(text))
+    return bool(as_number(value) if is_numeric(value) else as_text(value))
 
 
 def split_text(text: str, separator: str) -> list[str]:
     if separator == " " or not text:
-        return text.split()
-    return text.split(separator) if len(separator) == 1 else compile_regex(separator).split(text)
+        return _FIELD_PATTERN.findall(text)
+    if len(separator) == 1:
+        return text.split(separator)
+    regex = compile_regex(separator, "awk")
+    parts, position = [], 0
+    for match in find_matches(regex, text):
+        if not match[0]:
+            raise Unknown(f"the awk separator {separator!r}, which matches an empty string: not supported by the lab")
+        parts.append(text[position : match.start()])
+        position = match.end()
+    return [*parts, text[position:]]
 
 
-def call_built_in(state: AwkState, name: str, texts: list[str]) -> Value:
-    """Call a built-in function that does not change its arguments."""
-    match name, texts:
-        case "length", _:
-            return float(len((texts or state.fields)[0]))
-        case "index", [text, part]:
-            return float(text.find(part) + 1)
-        case "substr", [text, start, *length]:
-            first = int(to_number(start)) - 1
-            return text[max(0, first) : max(0, first + int(to_number(length[0]))) if length else None]
-        case "int", [text]:
-            return float(int(to_number(text)))
+def format_values(template: Value, *values: Value) -> str:
+    """Implement ``printf`` and ``sprintf``."""
+    remaining = list(values)
+
+    def format_value(spec: re.Match[str]) -> str:
+        if spec[0] == "%%":
+            return "%"
+        if spec["unknown"] or not remaining:
+            raise Unknown(f"awk's printf {as_text(template)[:80]}: not supported by the lab")
+        value = remaining.pop(0)
+        return spec[0] % (as_text(value) if spec[0].endswith("s") else _check_range(as_number(value)))
+
+    return _FORMAT_PATTERN.sub(format_value, as_text(template))
+
+
+def call_built_in(state: AwkState, name: str, values: list[Value]) -> Value:
+    """Call one of the :data:`PURE_FUNCTIONS`. Decline the arguments on which mawk and gawk disagree."""
+    match name, values:
+        case "length", [] | [_]:
+            return float(len(as_text(values[0]) if values else state.line))
+        case "index", [text, part] if as_text(part) or as_text(text):
+            return float(as_text(text).find(as_text(part)) + 1)
+        case "substr", [text, _] | [text, _, _]:
+            start, *length = numbers = [as_number(value) for value in values[1:]]
+            if all(number.is_integer() for number in numbers) and (start >= 1 or not length):
+                rest = as_text(text)[max(0, int(start) - 1) :]
+                return rest[: max(0, int(length[0]))] if length else rest
+        case "int", [value]:
+            return float(int(as_number(value)))
         case "tolower" | "toupper", [text]:
-            return text.lower() if name == "tolower" else text.upper()
-        case "sprintf", [template, *values]:
-            state.spend(len(result := apply_printf(template, values)))
+            return as_text(text).lower() if name == "tolower" else as_text(text).upper()
+        case "sprintf", [_, *_]:
+            state.spend(len(result := format_values(*values)))
             return result
-    raise Unknown(f"awk's {name}(): not supported by the lab")
+    raise Unknown(f"this call of awk's {name}(): not supported by the lab")
 
 
-def substitute(state: AwkState, pattern: str, new: str, target: Value, count: int) -> tuple[str, int]:
-    """Implement ``sub`` (``count`` is 1) and ``gsub`` (``count`` is 0). Return the text and the number of matches."""
-    text = to_text(target)
+def substitute(state: AwkState, pattern: str, new: str, target: Value, *, is_global: bool) -> tuple[str, int]:
+    """Implement ``sub`` and ``gsub``. Return the text and the number of matches."""
+    if "\\\\" in new or "\\&" in new:
+        raise Unknown(f"the awk replacement {new[:80]}: not supported by the lab")
+    text = as_text(target)
     state.spend(len(new) * len(text))
-    return compile_regex(pattern).subn(lambda match: new.replace("&", match[0]), text, count=count)
+    regex = compile_regex(pattern, "awk")
+    return replace_matches(regex, lambda match: new.replace("&", match[0]), text, is_global=is_global)

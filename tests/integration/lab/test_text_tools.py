@@ -1,0 +1,66 @@
+"""Tests that the built-in awk, sed and grep match the real programs, or else decline the command."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+
+import pytest
+
+from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, compare, compare_generated
+
+pytestmark = pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")
+COMMANDS_PER_CASE = 100
+
+
+@pytest.mark.parametrize(
+    ("command", "text"),
+    [
+        ("awk '{print ($1 == 200), $1 + 1, 1e2}'", "2e2\n"),
+        ("""awk '{print gsub(/b*/, "-"); print}'""", "abc\n"),
+        ("""awk '{printf "%d %.1f", $1 / 2, $1 / 2}'""", "2469135\n"),
+        ("awk -F '(,|;)' '{print NF, $2}'", "a,b;c\n"),
+        ("awk '{exit 3} END {exit 0}'", "a\n"),
+        ("""awk '{$1 = "10"; print ($1 < 9), /1/}'""", "a\n"),
+        ("sed 's/b*/-/g'", "abc\n"),
+        ("sed -n '2,2p; /c/,1p'", "a\nb\nc\nd\n"),
+        ("sed 's/a/b/'", "a"),
+        ("grep -n -A1 a", "a\nb\nc\na\n"),
+        ("grep 'a^b$c'", "a^b$c\n"),
+        (r"grep '[\.]'", "\\\n"),
+    ],
+)
+def test_tool_matches_real_program(command: str, text: str) -> None:
+    comparison = compare(shlex.split(command), text)
+    assert comparison.outcome == SAME, comparison
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        """awk 'BEGIN {RS = ";"} {print}'""",
+        "awk -v RS=b '{print}'",
+        "awk '{NF = 1; print}'",
+        "awk '{print FNR}'",
+        "awk 'function fill(list) {list[1] = 1} {fill(items); print items[1]}'",
+        """awk '{sub(/a|ab/, "x"); print}'""",
+        r"sed 's/a/\U&/'",
+        "sed -n '0,/a/p'",
+        "sed -E 's/a.*?b/x/'",
+        r"grep '\d'",
+        "grep -oE 'a|ab'",
+    ],
+)
+def test_tool_declines_what_it_does_not_implement(command: str) -> None:
+    comparison = compare(shlex.split(command), "ab d\n")
+    assert comparison.outcome == DECLINED, comparison
+
+
+@pytest.mark.slow
+@pytest.mark.sampled("text tools", 20)
+@pytest.mark.parametrize("first_seed", range(0, 20 * COMMANDS_PER_CASE, COMMANDS_PER_CASE))
+def test_generated_commands_match_or_are_declined(first_seed: int) -> None:
+    for tool in TOOLS:
+        comparisons = [compare_generated(tool, first_seed + offset) for offset in range(COMMANDS_PER_CASE)]
+        assert [comparison for comparison in comparisons if comparison.outcome == DIFFERENT] == []
+        assert sum(comparison.outcome == SAME for comparison in comparisons) > COMMANDS_PER_CASE / 3
