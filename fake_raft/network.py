@@ -45,11 +45,12 @@ class NetworkProcess(Protocol):
     """The interface that the network requires of a server process.
 
     In the callbacks, ``number`` is the process's own ID for a connection, and ``end`` is its side of that connection.
+    A process is ``blocked`` while it reads nothing, because it is paused or in a long operation.
     """
 
     address: str
     alive: bool
-    paused: bool
+    blocked: bool
     port: str
     ends: dict[int, ConnectionEnd]
 
@@ -241,8 +242,8 @@ class Network:
     def _can_block_delivery(self, end: ConnectionEnd) -> bool:
         """Return whether the state of this end could prevent a message from being delivered."""
         if not (end.open or end.peer.open):
-            return end.owner.paused and end.owner.alive
-        return bool(end.powered_off or end.held) or end.owner.paused or (end.open and not end.number)
+            return end.owner.blocked and end.owner.alive
+        return bool(end.powered_off or end.held) or end.owner.blocked or (end.open and not end.number)
 
     # -- connecting -----------------------------------------------------------------------------------------------
 
@@ -294,10 +295,10 @@ class Network:
         near.peer, far.peer = far, near
         near.choice, far.choice = f"delay: {near.host}>{far.host}:{port}", f"delay: {far.host}>{near.host}:{port}"
         self._ends[near] = self._ends[far] = None
-        if not server.paused:
+        if not server.blocked:
             server.on_accepted(far)
         process.on_established(number, near)
-        if server.paused:
+        if server.blocked:
             self._start_probe_timers()  # The kernel has accepted the connection, but the stopped process has not.
 
     # -- delivery ---------------------------------------------------------------------------------------------------
@@ -386,7 +387,7 @@ class Network:
             return
         end.last_heard_us = self._clock.now
         owner = end.owner
-        if owner.paused or not end.number:
+        if owner.blocked or not end.number:
             end.inbox.append((self._clock.now, item))
         elif item is None:
             self.end_of_stream(end)
@@ -476,7 +477,7 @@ class Network:
     def _is_peer_unresponsive(self, end: ConnectionEnd) -> bool:
         """Return whether the peer is powered off, paused or partitioned."""
         peer = end.peer
-        return peer.powered_off or peer.owner.paused or (self._has_faults and self._is_obstructed(end))
+        return peer.powered_off or peer.owner.blocked or (self._has_faults and self._is_obstructed(end))
 
     def _start_probe_timers(self) -> None:
         """Schedule a timeout of two probe intervals for each open end whose peer has become unresponsive."""
@@ -494,7 +495,7 @@ class Network:
 
     def _on_probe_timeout(self, end: ConnectionEnd) -> None:
         end.has_probe_timer = False
-        if not end.open or not end.owner.alive or end.owner.paused or not self._is_peer_unresponsive(end):
+        if not end.open or not end.owner.alive or end.owner.blocked or not self._is_peer_unresponsive(end):
             return
         due = end.last_heard_us + 2 * end.owner.probe_ms * US_PER_MS
         if due > self._clock.now:

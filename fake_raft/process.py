@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias, cast
 
 from fake_raft.backlog import Backlog
 from fake_raft.clients import CommitCallback, Transactions
@@ -12,7 +12,7 @@ from fake_raft.clock import VirtualClock
 from fake_raft.disk import RECORD_TYPES, Disk, Header, Record
 from fake_raft.fsync import Syncer
 from fake_raft.full_disk import apply_failed_write
-from fake_raft.messages import Envelope, Message, Servers
+from fake_raft.messages import Envelope, InstallSnapshot, Message, Servers
 from fake_raft.network import US_PER_MS, Choices, ConnectionEnd, Network, split_address
 from fake_raft.profile import PreVote, Profile
 from fake_raft.reconnect import ReconnectSession
@@ -96,6 +96,12 @@ class Process:
         self._choices = choices
         self._profile = profile
         self.alive = self.paused = False
+        self.blocked = False
+        """Whether the process handles no Raft messages or timers, because it is paused or in a long operation."""
+        self._is_computing = False
+        self._busy_until_us = 0
+        self.on_snapshot: Callable[[Process], None] | None = None
+        """An observer that is called with the sender of each snapshot that this server receives."""
         self._started = False
         """Whether the process was ever started. If so, ``_server`` and ``_state`` are set."""
         self._server: Server
@@ -140,8 +146,14 @@ class Process:
 
     @property
     def idle_state(self) -> State | None:
-        """The server's state, or None if it is not running, is paused or has pending transactions."""
-        return self._state if self._running and not self.paused and not self._transactions.waiting else None
+        """The server's state, or None if it is not running, is paused or busy, or has pending transactions."""
+        is_idle = self._running and not self.paused and not self._transactions.waiting and not self.is_busy
+        return self._state if is_idle else None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a long operation keeps the server from serving its clients. See :meth:`occupy`."""
+        return self._clock.now < self._busy_until_us
 
     # -- status -------------------------------------------------------------------------------------------------------
 
@@ -271,8 +283,11 @@ class Process:
 
     # -- lifecycle ----------------------------------------------------------------------------------------------
 
-    def start(self) -> None:
-        """Open the file and start the server. Raise :class:`fake_raft.StartRefused` if the file is rejected."""
+    def start(self, timer_head_start_us: int = 0) -> None:
+        """Open the file and start the server. Raise :class:`fake_raft.StartRefused` if the file is rejected.
+
+        ``timer_head_start_us`` is the time for which the election timer has already run while the server was loading.
+        """
         self._server = Server(self.disk, self._profile)
         self._started = True
         self._record_event(ProcessStarted(self.disk.header, tuple(self.disk.records)))
@@ -280,7 +295,7 @@ class Process:
         self.alive = self._running = True
         self._listen()
         self._network.changes += 1
-        self._apply_effects(self._server.start(self._clock.now // US_PER_MS))
+        self._apply_effects(self._server.start((self._clock.now - timer_head_start_us) // US_PER_MS))
 
     def _listen(self) -> None:
         if self._running and not self._network.listen(self):
@@ -331,30 +346,63 @@ class Process:
         """Simulate SIGSTOP."""
         if self.alive and not self.paused:
             self.paused = True
-            self._paused_us = self._clock.now
-            self._network.changes += 1
-            self._network.on_process_paused()
-            self._report_change()
+            self._update_blocked()
 
     def unpause(self) -> None:
         """Simulate SIGCONT: process the messages that arrived and the timers that expired during the pause."""
-        if not self.paused:
-            return
-        self.paused = False
-        self._network.changes += 1
+        if self.paused:
+            self.paused = False
+            self._update_blocked()
+
+    def occupy(self, duration_us: int, blocked_us: int) -> int:
+        """Queue a long operation in the main loop, and return the microseconds until it ends.
+
+        Client transactions wait for the whole operation. During its first ``blocked_us``, the server also handles no
+        Raft messages and sends no heartbeats. Control commands are not delayed.
+        """
+        clock = self._clock
+        start = max(clock.now, self._busy_until_us)
+        if duration_us:
+            self._busy_until_us = start + duration_us
+            clock.call_at(start, self._set_computing, True)
+            clock.call_at(start + blocked_us, self._set_computing, False)
+            clock.call_at(self._busy_until_us, self._finish_operation, None)
+        return start + duration_us - clock.now
+
+    def _set_computing(self, is_computing: bool) -> None:
         if self.alive:
-            self._report_change()
-            backlog = Backlog(self._network, self, self._paused_us)
-            ticket, self._deferred_sync_ticket = self._deferred_sync_ticket, 0
-            if ticket:  # A sync completed while the process was stopped.
-                self._on_synced(ticket)
-            has_more = True
-            while has_more:
-                backlog.read()
-                if self._running:
-                    self._handle_event(self._tick())
-                has_more = backlog.close()
-            self._network.on_process_resumed()
+            self._is_computing = is_computing
+            self._update_blocked()
+
+    def _finish_operation(self, _: None) -> None:
+        if self._running and not self.blocked:
+            self._network.changes += 1
+            self._apply_effects([])  # Submit the transactions that have waited.
+
+    def _update_blocked(self) -> None:
+        was_blocked, self.blocked = self.blocked, self.paused or self._is_computing
+        self._network.changes += 1
+        if not self.alive:
+            return
+        if self.blocked and not was_blocked:
+            self._paused_us = self._clock.now
+            self._network.on_process_paused()
+        self._report_change()
+        if was_blocked and not self.blocked:
+            self._process_backlog()
+
+    def _process_backlog(self) -> None:
+        backlog = Backlog(self._network, self, self._paused_us)
+        ticket, self._deferred_sync_ticket = self._deferred_sync_ticket, 0
+        if ticket:  # A sync completed while the process was stopped.
+            self._on_synced(ticket)
+        has_more = True
+        while has_more:
+            backlog.read()
+            if self._running:
+                self._handle_event(self._tick())
+            has_more = backlog.close()
+        self._network.on_process_resumed()
 
     # -- clients ----------------------------------------------------------------------------------------------------
 
@@ -377,6 +425,8 @@ class Process:
         self._transactions.drop(done)
 
     def _submit_transactions(self) -> None:
+        if self.is_busy:
+            return
         self._transactions.submit(self._server, self._clock.now)
         if (
             self.disk.full
@@ -493,7 +543,7 @@ class Process:
 
     def _on_wake(self, wake: int) -> None:
         """Send a tick to the server, unless this wake-up has been superseded."""
-        if wake != self._wake or not self._running or self.paused:
+        if wake != self._wake or not self._running or self.blocked:
             return
         s, network = self._state, self._network
         changes, role = network.changes, s.role
@@ -512,7 +562,7 @@ class Process:
         return Tick(self._pick_target(), self._leave_jitter()) if is_leaving_leader else TICK
 
     def _on_synced(self, ticket: int) -> None:
-        if self.paused:
+        if self.blocked:
             self._deferred_sync_ticket = ticket
         elif self._running:
             self._network.changes += 1
@@ -559,6 +609,8 @@ class Process:
     def on_received(self, end: ConnectionEnd, envelope: Envelope, message: Message) -> None:
         """Pass an incoming message to the server and perform the resulting effects."""
         if self._running:
+            if self.on_snapshot is not None and type(message) is InstallSnapshot:
+                self.on_snapshot(cast("Process", end.peer.owner))
             s = self._state
             repeats = s.repeats
             effects = self._server.receive(self._clock.now // US_PER_MS, end.number, envelope, message)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
 from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.sizes import DatabaseSizes
 
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
@@ -85,6 +86,8 @@ class ClusterSpec:
         version_compatibility: The value of OVN_VERSION_COMPATIBILITY in ovn-central. If it is not empty, a pod can only
           start while the leader of nb is in its NODE_IPS. It is independent of ``chart_v2``, because chart v1 also sets
           the variable after an upgrade.
+        sizes: The sizes that determine how long servers and ovn-northd are busy (``sim`` only). With None, no operation
+          takes any time. See :mod:`harness.cluster.costs`.
     """
 
     members: int = 3
@@ -108,6 +111,7 @@ class ClusterSpec:
     mac_prefix: str = ""
     chart_v2: bool = False
     version_compatibility: str = ""
+    sizes: DatabaseSizes | None = None
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:

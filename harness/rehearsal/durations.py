@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
 from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, OvnswapError
 from harness.executor import WaitTimeout
@@ -26,12 +27,14 @@ class Durations:
         stop_reason: The reason why the simulation ended early.
         unavailable_reason: The reason why no durations are available.
         longest_stalls: The longest write stall in nb and in sb.
+        sizes: The database sizes that were simulated, or None if they are small or unknown.
     """
 
     seconds: tuple[float, ...] = ()
     stop_reason: str = ""
     unavailable_reason: str = ""
     longest_stalls: tuple[float, ...] = ()
+    sizes: DatabaseSizes | None = None
 
     @property
     def total(self) -> float:
@@ -62,6 +65,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
         return UNKNOWN_DURATIONS
     from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
+    from harness.rehearsal.lab_setup import apply_initial_faults
     from harness.runner import Progress, run
     from harness.tape import Tape
 
@@ -89,8 +93,11 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
 
     try:
         executor = SimulatedExecutor(spec, Tape(seed=None))
+        apply_initial_faults(executor, spec)
     except BadInput as error:  # The simulator does not model this release.
         return Durations(unavailable_reason=error.seen)
+    except WaitTimeout:
+        return UNKNOWN_DURATIONS
     client = executor.client()
     client.start(sparing=True)
     try:
@@ -105,7 +112,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
         return Durations(unavailable_reason=told)
     history = client.stop()
     waits = tuple(map(history.longest_stall, DATABASES))
-    return Durations(tuple(seconds), longest_stalls=waits) if is_faithful else UNKNOWN_DURATIONS
+    return Durations(tuple(seconds), longest_stalls=waits, sizes=spec.sizes) if is_faithful else UNKNOWN_DURATIONS
 
 
 def _is_partially_changed(view: ClusterView) -> bool:
@@ -132,12 +139,12 @@ def _matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     nodes = [*((names.get(host, host), host) for host in members), *((item.node, item.address) for item in new_targets)]
     if not members or len(members) > MAX_SIMULATED_MEMBERS:
         return None
-    timers = {status.election_timer for database in DATABASES for _, status in view.statuses(database)}
     spec = ClusterSpec(
         members=len(members),
         spares=len(new_targets),
         versions=_select_versions(view),
-        election_timer_ms=max(timers, default=5000),
+        election_timer_ms=view.election_timer_ms or 5000,
+        sizes=database_sizes(view),
         nodes=tuple(nodes),
         down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
     )

@@ -164,7 +164,8 @@ def header_lines(
         text = " and ".join(
             f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, durations.longest_stalls, strict=True)
         )
-        lines += _labeled_lines("writes", f"pause for up to {text} (simulated; real pauses can be longer)")
+        basis = "simulated" if durations.sizes is None else f"simulated with {durations.sizes}"
+        lines += _labeled_lines("writes", f"pause for up to {text} ({basis}; real pauses can be longer)")
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")
     if plan.order and details:

@@ -27,6 +27,7 @@ from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
     CHART_V2_VERSION_COMPATIBILITY,
     EXAMPLE_VERSIONS,
@@ -78,6 +79,8 @@ class LabFromFiles:
     assumptions: tuple[str, ...]
     collected_at: datetime | None = None
     """The time at which the newest cluster file was collected, or None if no file records it."""
+    sizes: DatabaseSizes | None = None
+    """The database sizes. They are not in ``spec``, because the gate's time limits assume small databases."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +175,8 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
     collected_at = max(filter(None, (collection_time(text.content) for text in texts)), default=None)
-    return LabFromFiles(with_installation(spec, view) if view is not None else spec, tuple(assumptions), collected_at)
+    spec = with_installation(spec, view) if view is not None else spec
+    return LabFromFiles(spec, tuple(assumptions), collected_at, _database_sizes(databases, view))
 
 
 # Reading the input files.
@@ -237,6 +241,15 @@ def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) 
 
 
 # Deriving the lab's settings.
+
+
+def _database_sizes(databases: Sequence[FileSummary], view: ClusterView | None) -> DatabaseSizes | None:
+    """Return the sizes of the largest database files that were passed, or else of those in ``view``."""
+    if not databases:
+        return database_sizes(view) if view is not None else None
+    files = [summary.file for summary in databases]
+    nb, sb = (max(file.path.stat().st_size for file in files if file.database is db) for db in DATABASES)
+    return significant_sizes(nb, sb)
 
 
 def _member_addresses(

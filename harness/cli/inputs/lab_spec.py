@@ -54,6 +54,13 @@ def _build_lab(
     if initial_faults:
         options = " ".join(f"--initial-fault {fault}@{node}" for fault, node in initial_faults)
         print_message(f"note: the lab starts with the faults found in the input: {options}")
+    if cluster.sizes is not None and source.backend in (None, "sim"):
+        print_message(f"note: the simulated servers are as slow as with {cluster.sizes}")
+        cluster = replace(cluster, spec=replace(cluster.spec, sizes=cluster.sizes))
+    elif cluster.sizes is not None:
+        print_message(
+            f"note: the cluster has {cluster.sizes}; only the simulator reproduces the resulting pauses"
+        )
     if cluster.spec.files and source.backend != "sim":
         print_message(
             "note: this backend creates new databases; only the simulator reproduces the Raft terms and logs in "

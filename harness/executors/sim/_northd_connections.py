@@ -5,11 +5,15 @@ lib/jsonrpc.c, and ``ovsdb_cs_force_reconnect`` in lib/ovsdb-cs.c.
 
 The model is updated twice per second, so a leadership transfer is normally complete when ovn-northd notices it. A real
 ovn-northd can use up its immediate attempts during that election, which costs another 1 to 3 s.
+
+If the lab has a size, each new ovn-northd downloads both databases from their leaders, even while it is on standby.
+After a reconnection, it only fetches the recent changes, but the active instance computes sb again.
 """
 
 from __future__ import annotations
 
 import hashlib
+from math import inf
 
 from fake_raft import Process
 from harness.cluster import Database
@@ -68,6 +72,11 @@ class Session:
         self._attempts = 0
         self._next_attempt_at = now
         self._heard_at = now
+        self.synced_at = now
+        """The time at which ovn-northd has read its copy of the database."""
+        self._size_model = machines.world.size_model
+        self._replied_at = now if self._size_model is None else inf
+        """The time at which the leader has sent that copy, or infinity if ovn-northd has yet to request it."""
 
     def update(self, now: float) -> None:
         """Notice a lost leader, and make the connection attempts that are due."""
@@ -75,6 +84,9 @@ class Session:
             self._check_connection(self.server, now)
         while self.server is None and self._addresses and self._next_attempt_at <= now:
             self._connect(now)
+        if self._replied_at == inf and self.is_usable and self.server is not None and self._size_model is not None:
+            self._replied_at = now + self._size_model.download(self.server, self._database)
+            self.synced_at = self._replied_at + self._size_model.parse_seconds(self._database)
 
     def _check_connection(self, server: Process, now: float) -> None:
         responds = not server.paused and self._machines.is_reachable(self._source, self._target)
@@ -84,6 +96,8 @@ class Session:
         elif responds or now - self._heard_at >= SILENCE_TIMEOUT:
             if responds and server.alive:
                 self._backoff.reset()
+            elif now < self._replied_at:
+                self._replied_at = inf  # The server failed during the download.
             self.server = None
             self._next_attempt_at = now + self._backoff.next_delay(was_established=True)
 
@@ -106,6 +120,9 @@ class NorthdConnections:
     def __init__(self, machines: SimulatedRuntime) -> None:
         self._machines = machines
         self._sessions: dict[SimulatedContainer, tuple[Session, Session]] = {}
+        self._active: tuple[Session, float, float] | None = None
+        """The sb session of the last active instance, and the times at which it connected to nb and to sb."""
+        self._recomputed_at = 0.0
 
     def update(self, now: float, preferred: SimulatedContainer | None) -> bool:
         """Update all sessions, and return whether the instance that holds the lock is connected to both leaders.
@@ -113,7 +130,7 @@ class NorthdConnections:
         The instance that connected to the leader of sb first holds the lock. In a tie, ``preferred`` gets it.
         """
         running = {}
-        holder_rank, is_connected = (float("inf"), True), False
+        holder_rank, holder = (inf, True), None
         for container in self._machines.containers.values():
             if container.has_exited or not container.northd or container.is_paused:
                 continue
@@ -121,9 +138,18 @@ class NorthdConnections:
             nb.update(now)
             sb.update(now)
             if sb.is_usable and (rank := (sb.connected_at, container is not preferred)) < holder_rank:
-                holder_rank, is_connected = rank, nb.is_usable
+                holder_rank, holder = rank, (nb, sb)
         self._sessions = running
-        return is_connected
+        return holder is not None and holder[0].is_usable and self._has_recomputed(now, *holder)
+
+    def _has_recomputed(self, now: float, nb: Session, sb: Session) -> bool:
+        """Return whether the active instance has computed sb since it took over or reconnected."""
+        model = self._machines.world.size_model
+        active = sb, nb.connected_at, sb.connected_at
+        if model is not None and active != self._active:
+            self._recomputed_at = max(now, nb.synced_at, sb.synced_at) + model.recompute_seconds()
+        self._active = active
+        return now >= self._recomputed_at
 
     def _open(self, container: SimulatedContainer, now: float) -> tuple[Session, Session]:
         return (

@@ -12,9 +12,11 @@ from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profi
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
 from harness.cluster._quorum import QuorumLog, QuorumReader
+from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
+from harness.cluster.sizes import MIB
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import Capability, Reply, Timing
@@ -26,6 +28,7 @@ from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock,
 from harness.executors.sim.northd import Northd
 from harness.executors.sim.raft_events import JournalReader
 from harness.executors.sim.retried_write import run_retried_write
+from harness.executors.sim.size_model import SizeModel
 from harness.tape import Tape
 
 POLL_INTERVAL = 2.0
@@ -72,6 +75,12 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             self.kube, self._query_leader_flags, kube_ovn, self.machines.leader_checker_hooks()
         )
         self._form_cluster(kube_ovn)
+        if spec.sizes is not None:  # A real cluster also grows only after it has formed.
+            world.size_model = SizeModel(spec.sizes, cost_profile(spec.versions.ovs))
+            for database in DATABASES:
+                for _, server in self.machines.servers(database):
+                    world.size_model.attach(server, database)
+            self._cached_view = None
 
     def _form_cluster(self, kube_ovn: KubeOvnProfile) -> None:
         addresses = self.spec.addresses()
@@ -143,7 +152,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         status = server.status()
         if status is None:
             return Report(node, database, None, server.error)
-        return Report(node, database, member_status(status))
+        file_bytes = None if self.spec.sizes is None else self.spec.sizes.of(database) * MIB
+        return Report(node, database, member_status(status), file_bytes=file_bytes)
 
     def status_text(self, database: Database, node: str) -> Reply:
         report = self.status(database, node)

@@ -20,6 +20,7 @@ from harness.cluster.faults import SYNCS_LATE, FaultKind
 from harness.executor import Reply
 from harness.executors.base_runtime import BaseMachine
 from harness.executors.sim import database_files
+from harness.executors.sim.size_model import SizeModel
 from harness.tape import Tape
 
 MICROSECONDS_PER_SECOND = 1_000_000
@@ -47,7 +48,7 @@ class SharedSimState:
     """The state that all simulated machines share.
 
     If ``journal`` is set, it records the servers' disk writes. ``hampered`` holds the names of the machines that have
-    an active disk fault.
+    an active disk fault. Without a ``size_model``, long operations take no time.
     """
 
     clock: VirtualClock
@@ -57,6 +58,7 @@ class SharedSimState:
     election_timer_ms: int
     journal: Journal | None = None
     hampered: dict[str, None] = field(default_factory=dict)
+    size_model: SizeModel | None = None
 
 
 DISK_FULL_ERROR = "No space left on device"
@@ -162,6 +164,11 @@ class SimulatedMachine(BaseMachine):
         """Return whether the database file passes ``ovsdb-tool check-cluster``."""
         return check_file(self.disks[database], self.world.profile) == ""
 
+    def load_seconds(self, database: Database) -> float:
+        """Return the time that a server needs to load its file. The file of a joining server has no rows."""
+        model, disk = self.world.size_model, self.disks.get(database)
+        return 0.0 if model is None or disk is None or disk.joining else model.load_seconds(database)
+
     def start(self, database: Database) -> str:
         """Start ovsdb-server. Return the error message if it rejects its file, or "" on success."""
         disk = self.disks.get(database)
@@ -175,8 +182,12 @@ class SimulatedMachine(BaseMachine):
             world.clock, world.network, world.tape, world.profile, disk, address, name=f"{self.name}/{database}"
         )
         process.journal = world.journal
+        head_start_us = 0
+        if world.size_model is not None:
+            world.size_model.attach(process, database)
+            head_start_us = 0 if disk.joining else world.size_model.timer_head_start_us(database)
         try:
-            process.start()
+            process.start(head_start_us)
         except StartRefused as refused:
             return str(refused)
         self.servers[database] = process
@@ -187,11 +198,13 @@ class SimulatedMachine(BaseMachine):
     def compact(self, database: Database) -> None:
         """Run ``ovsdb-server/compact``, which replaces whatever is at the database path with a new snapshot."""
         server = self.server(database)
-        if server is None:
+        if server is None or server.is_busy:  # The leader checker waits for a busy server, so requests do not pile up.
             return
         is_detached = self.disks.get(database) is not server.disk
         old_file = server.disk.clone() if is_detached else None
         has_snapshot = server.compact().code == 0 and not self.full
+        if has_snapshot and self.world.size_model is not None:
+            self.world.size_model.compact(server, database)
         if has_snapshot and is_detached:
             for name, disk in self.renamed_files.items():
                 if disk is server.disk:

@@ -133,7 +133,13 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
             self._connect_to_nb_leader(request.addresses, on_result)
         elif isinstance(request, script.Serve):
             self.serving = True
+        elif isinstance(request, script.StartServer) and (seconds := self.machine.load_seconds(Database(request.db))):
+            self._clock.call_later(seconds, lambda: self._finish_loading(request, on_result))
         else:
+            on_result(self._execute_immediately(request))
+
+    def _finish_loading(self, request: script.StartServer, on_result: ResultCallback) -> None:
+        if not self.has_exited:
             on_result(self._execute_immediately(request))
 
     def _execute_immediately(self, request: script.Request) -> object:

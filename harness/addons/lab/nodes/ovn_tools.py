@@ -212,6 +212,11 @@ class OvnTools:
             return TIMEOUT_EXIT_CODE
         if server is None or (rows := server.rows()) is None:
             return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
+        if (size_model := self._machine.world.size_model) is not None:
+            seconds = size_model.dump(server, database)
+            await self._sleep(min(seconds, timeout))
+            if seconds > timeout:
+                return TIMEOUT_EXIT_CODE
         call.streams.out(to_standalone(Disk(FileHeader(database.schema, "", "", None, data=tuple(rows)))))
         return 0
 
