@@ -291,6 +291,14 @@ def with_leftover_files(names: tuple[str, ...]) -> Situation:
     return healthy(3, 1).view(), {D: NodeFiles(D, names)}
 
 
+def with_size(sb_mib: int, memory_limit_mib: int = 0) -> Situation:
+    view = healthy(3).view()
+    sizes = {Database.NB: 1 << 20, Database.SB: sb_mib << 20}
+    reports = tuple(replace(report, file_bytes=sizes[report.database]) for report in view.reports)
+    pods = tuple(replace(pod, memory_limit=memory_limit_mib << 20 or None) for pod in view.pods)
+    return replace(view, reports=reports, pods=pods), {}
+
+
 def release(ovs: str = "", kube_ovn: str = "v1.13.15") -> Situation:
     cluster = healthy(3).kube_ovn(kube_ovn)
     cluster.versions = replace(cluster.versions, ovs=ovs)
@@ -433,6 +441,8 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "invalid-node-ips": lambda: situation(healthy(3).set_env("ovn-central", "NODE_IPS", f"{A},{B},{C}")),
     "node-address-differs": lambda: situation(healthy(3).put_node(B, address="100.64.0.7")),
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
+    "memory-limit-too-low": lambda: with_size(40, memory_limit_mib=500),
+    "election-timer-too-short": lambda: with_size(200),
     "ovs-release": lambda: release("3.1.4"),
 }
 """For each condition ID, a function that builds a cluster with only that condition."""
@@ -533,6 +543,8 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "invalid-node-ips": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", A)), "DRIFT"),
     "node-address-differs": (lambda: situation(healthy(3, 1).put_node(D, address="100.64.0.7")), ""),
     "VERSION": (lambda: release(kube_ovn=""), ""),
+    "memory-limit-too-low": (lambda: with_size(40, memory_limit_mib=4096), ""),
+    "election-timer-too-short": (lambda: with_size(40), ""),
     "ovs-release": (lambda: release("3.1"), ""),
 }
 """For each condition ID, a similar cluster without that condition, and the expected finding ("" for none)."""

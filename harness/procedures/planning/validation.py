@@ -9,7 +9,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.procedures import diagnosis
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import nb_leader, stale_input, symptoms, tls
+from harness.procedures.diagnosis.conditions import nb_leader, size, stale_input, symptoms, tls
 from harness.procedures.diagnosis.conditions._logged_faults import detect_plan_warnings
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup, check_readiness_after_kick
 from harness.procedures.diagnosis.unread_files import check_readable
@@ -62,6 +62,7 @@ def validate_plan(
     checks += check_readiness_after_kick(view, plan.steps)
     checks += stale_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
+    checks += size.detect_warnings(view)
     checks += detect_plan_warnings(view, [finding.check for finding in findings])
     checks += check_assumptions(view, plan)
     checks += [replace(check, verdict=WARN) for check in nb_leader.detect_unlisted_nb_leader.detect(view)]

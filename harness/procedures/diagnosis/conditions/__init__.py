@@ -14,6 +14,7 @@ from harness.procedures.diagnosis.conditions import (
     nb_leader,
     nodes,
     outage,
+    size,
     storage,
     symptoms,
     tls,
@@ -75,6 +76,8 @@ CATALOGUE: tuple[Condition, ...] = (
         storage.detect_unread_file,
         storage.detect_stale_files,
         of_plans.detect_unsafe_release,
+        size.detect_low_memory_limit,
+        size.detect_short_election_timer,
         installation.detect_known_ovs_bugs,
     ),
 )

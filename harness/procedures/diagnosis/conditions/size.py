@@ -1,0 +1,98 @@
+"""Conditions for databases that have outgrown the election timer or the container's memory limit."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterator
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.costs import cost_profile, peak_memory_mib
+from harness.cluster.preflight import Check
+from harness.cluster.sizes import MIB, database_sizes
+from harness.procedures.diagnosis import advice_commands
+from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.steps import command_lines
+
+TIMER_MARGIN = 2.0
+"""The suggested election timer, as a multiple of the expected pause.
+
+A pause can start a third of the timer after the last heartbeat. The rest of the margin is for slower machines.
+"""
+MAX_TIMER_MS = 600_000
+"""The longest election timer that ovsdb-server accepts (ovsdb/raft.c)."""
+MEMORY_MARGIN = 1.5
+"""The suggested memory limit, as a multiple of the expected peak."""
+
+
+@condition("election-timer-too-short", blocks_plans=False)
+def detect_short_election_timer(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if a leader is expected to send no heartbeats for longer than its database's election timer."""
+    if (sizes := database_sizes(view)) is None:
+        return
+    costs = cost_profile(view.versions.ovs or ovs_patch_release(view.versions.kube_ovn))
+    for database in DATABASES:
+        leader, pause = view.leader(database), costs.longest_block(sizes.of(database))
+        if leader is None or pause * 1000 <= leader[1].election_timer:
+            continue
+        node, timer_ms = leader[0], leader[1].election_timer
+        target_ms = min(math.ceil(pause * TIMER_MARGIN) * 1000, MAX_TIMER_MS)
+        yield Observation(
+            f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to pause for "
+            f"{pause:.1f} s, but the election timer is {timer_ms / 1000:g} s",
+            "each restarted pod downloads the database from the leader, which then misses its heartbeats; the "
+            "resulting elections stall writes",
+            f"raise the timer to {target_ms / 1000:g} s on the leader; a failed leader is then replaced that much later",
+            commands=tuple(_raise_timer(view, database, node, timer_ms, target_ms)),
+            evidence=(f"the size of {database.file}, and the status of {database} on {node}",),
+            databases=(database.value,),
+        )
+
+
+def _raise_timer(view: ClusterView, database: Database, leader: str, timer_ms: int, target_ms: int) -> Iterator[str]:
+    """Yield the commands that raise the election timer. ovsdb-server lets each command at most double it."""
+    while 0 < timer_ms < target_ms:
+        timer_ms = min(2 * timer_ms, target_ms)
+        command = f"ovn-appctl -t {database.control} cluster/change-election-timer {database.schema} {timer_ms}"
+        yield advice_commands.in_pod(view, leader, command)
+
+
+@condition("memory-limit-too-low", blocks_plans=False)
+def detect_low_memory_limit(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if an ovn-central container is expected to need more memory than its limit."""
+    sizes, limit = database_sizes(view), view.memory_limit
+    if sizes is None or limit is None or (peak_mib := peak_memory_mib(sizes)) * MIB <= limit:
+        return
+    target = f"{math.ceil(peak_mib * MEMORY_MARGIN / 1024)}Gi"
+    todo = f"raise the limit to {target}, also in your Helm values or manifests; this restarts every {CENTRAL} pod"
+    can_restart = _can_restart_pods(view)
+    yield Observation(
+        f"with {sizes}, {CENTRAL} is expected to need {peak_mib} MiB of memory, but its limit is {limit // MIB} MiB",
+        "the kernel may kill the leader while a restarted pod downloads the databases",
+        todo if can_restart else f"{todo}, so wait until the cluster has at least three members and all are healthy",
+        commands=_raise_memory_limit(view, target) if can_restart else (),
+        evidence=(f"the sizes of the database files, and resources.limits.memory of the {CENTRAL} pods",),
+    )
+
+
+def _can_restart_pods(view: ClusterView) -> bool:
+    """Return whether a rolling restart of ovn-central would start now and keep quorum."""
+    central = view.workload(CENTRAL)
+    if central is None or central.paused or health.all_problems(view):
+        return False
+    return central.updated == central.ready == central.replicas == len(health.all_member_hosts(view)) >= 3
+
+
+def _raise_memory_limit(view: ClusterView, limit: str) -> tuple[str, str]:
+    container = {"name": CENTRAL, "resources": {"limits": {"memory": limit}}}
+    patch = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}}, separators=(",", ":"))
+    return (
+        f"kubectl patch deployment/{CENTRAL} {advice_commands.kubectl_with_namespace(view)} -p '{patch}'",
+        command_lines.rollout_command(view, "status", CENTRAL),
+    )
+
+
+def detect_warnings(view: ClusterView) -> list[Check]:
+    """Return this module's warnings, which are also shown among a plan's preflight checks."""
+    return [*detect_short_election_timer.detect(view), *detect_low_memory_limit.detect(view)]
