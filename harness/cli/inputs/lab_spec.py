@@ -58,9 +58,7 @@ def _build_lab(
         print_message(f"note: the simulated servers are as slow as with {cluster.sizes}")
         cluster = replace(cluster, spec=replace(cluster.spec, sizes=cluster.sizes))
     elif cluster.sizes is not None:
-        print_message(
-            f"note: the cluster has {cluster.sizes}; only the simulator reproduces the resulting pauses"
-        )
+        print_message(f"note: the cluster has {cluster.sizes}; only the simulator reproduces the resulting pauses")
     if cluster.spec.files and source.backend != "sim":
         print_message(
             "note: this backend creates new databases; only the simulator reproduces the Raft terms and logs in "

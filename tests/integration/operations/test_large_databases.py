@@ -124,7 +124,8 @@ def test_size_changes_stall_but_not_plan(ovs, down):
             digests.add(plan.digest)
             stalls.append(estimate_durations(plan, lab.view()).longest_stalls[1])
     assert len(digests) == 1
-    assert stalls[0] < 3 < 10 < stalls[1] < 60
+    assert stalls[0] < 3
+    assert 10 < stalls[1] < 60
 
 
 @pytest.mark.slow

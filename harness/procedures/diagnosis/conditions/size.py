@@ -43,7 +43,7 @@ def detect_short_election_timer(view: ClusterView, files: Files) -> Iterator[Che
             f"{pause:.1f} s, but the election timer is {timer_ms / 1000:g} s",
             "each restarted pod downloads the database from the leader, which then misses its heartbeats; the "
             "resulting elections stall writes",
-            f"raise the timer to {target_ms / 1000:g} s on the leader; a failed leader is then replaced that much later",
+            f"raise the timer to {target_ms / 1000:g} s; a failed leader is then replaced only after that time",
             commands=tuple(_raise_timer(view, database, node, timer_ms, target_ms)),
             evidence=(f"the size of {database.file}, and the status of {database} on {node}",),
             databases=(database.value,),
