@@ -182,7 +182,8 @@ class Executor(Protocol):
     def restore(self, database: Database, via: str, path: Path) -> Reply:
         """Replace all rows with those of the backup ``path``, in one transaction on the server on node ``via``.
 
-        This runs ``ovsdb-client restore``.
+        This runs ``ovsdb-client restore``, which gives every row a new UUID. See :class:`BackupRestores` for the
+        methods that keep the UUIDs.
         """
 
     def reset_agents(self) -> Reply:
@@ -236,6 +237,23 @@ class NodeCommands(Protocol):
         """Replace the member's file with the result of :meth:`convert_file`."""
 
     def restart_rollout(self, kind: str, workload: str) -> None: ...
+
+
+class BackupRestores(Protocol):
+    """The operations that restore a backup and keep the UUID of every row."""
+
+    def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
+        """Send ``transaction``, the parameters of a ``transact`` request, to the server on node ``via``.
+
+        The reply contains the results as JSON, also if an operation failed. The simulator lacks this method, because it
+        has no tables.
+        """
+
+    def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
+        """Store the backup ``path`` as the clustered file ``name`` in the database directory of ``node``.
+
+        :meth:`Executor.found_cluster` accepts that file as its source.
+        """
 
 
 class LabExecutor(Executor, Protocol):

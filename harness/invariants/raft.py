@@ -572,12 +572,19 @@ class NoLostWrite(Invariant):
     statement = "Every caught-up member of nb and sb serves every acknowledged row."
     source = "ovsdb(7) on durability"
 
+    def begin(self) -> None:
+        self._staged_backups: set[object] = set()
+        """The names of the files from which a bootstrap restores a backup."""
+
     def on_act(self, act: OperatorAction) -> None:
         """Exempt the writes that restoring a backup discards on purpose.
 
         A restore of nb also exempts sb, because ovn-northd deletes the sb rows whose nb rows are gone.
         """
-        if act.what == "restore":
+        if act.what == "stage_backup":
+            self._staged_backups.add(act.arguments[-1])
+        is_offline_restore = act.what == "found_cluster" and act.arguments[-1] in self._staged_backups
+        if is_offline_restore or act.what in ("restore", "restore_rows"):
             databases = DATABASES if act.database is Database.NB else (Database.SB,)
             self.context.restored.update(dict.fromkeys(databases, act.at + RESTORE_SECONDS))
 

@@ -18,7 +18,6 @@ from harness.cluster.run_record import DONE, RunRecord, current_user, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
-from harness.operations._row_counts import with_row_counts
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
@@ -61,7 +60,7 @@ def apply_change(
     plan_request = replace(PlanRequest.from_plan(request), saved=request) if isinstance(request, Plan) else request
     validate_request(plan_request)
     try:
-        with lock_cluster(cluster, settings, with_row_counts(callbacks)) as locked:
+        with lock_cluster(cluster, settings, callbacks) as locked:
             plan_request = with_recorded_address(plan_request, locked)
             outcome = locked.run_plan(
                 plan_request, plan_request.saved or (expected(locked.executor) if expected else None)
@@ -105,7 +104,7 @@ def resume_change(
     notify = callbacks.on_message
     journal_record = read_run_record(journal, cluster.uid) if journal is not None else None
     try:
-        with lock_cluster(cluster, settings, with_row_counts(callbacks)) as locked:
+        with lock_cluster(cluster, settings, callbacks) as locked:
             record, view = journal_record or last_unfinished_run(locked), locked.executor.view()
             _require_new_node(record, view)
             record = with_inferred_address(record, view)

@@ -20,6 +20,7 @@ from harness.errors import BadInput, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.steps import FoundCluster
 from harness.procedures.steps.legacy_titles import find_step_number
 from harness.runner.write_probe import probe_failure
 from harness.util.quoting import clean
@@ -185,7 +186,7 @@ class RunControl:
 
     def _check_cluster_ids(self, view: ClusterView) -> None:
         """Raise :class:`StepFailed` if a database has another cluster ID than the first one seen in this run."""
-        if self.plan.verb == PlanVerb.RECOVER:  # Only a recovery replaces a database on purpose.
+        if self.plan.verb == PlanVerb.RECOVER:  # A recovery replaces a database on purpose.
             return
         if self.plan.verb == PlanVerb.REPAIR and (target := self.plan.new) is not None:
             # The node may run a second cluster, and be the only one that responds while the other members restart.
@@ -198,6 +199,11 @@ class RunControl:
 
     def before(self, number: int, view: ClusterView) -> str:
         """Return the reason to stop before step ``number``, or "". See :class:`harness.runner.runner.StopControl`."""
+        if number > 1 and isinstance(previous := self.plan.steps[number - 2], FoundCluster):  # An offline restore.
+            clusters = {
+                name: known for name, known in self._fingerprint.clusters.items() if name != previous.database.value
+            }
+            self._fingerprint = replace(self._fingerprint, clusters=clusters)
         self._check_cluster_ids(view)
         self.number = number
         self._safe_points = self._safe_points or self.plan.find_safe_points(view)

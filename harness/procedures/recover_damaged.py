@@ -28,7 +28,8 @@ EMPTY_SB = Check(
     "EMPTY-SB",
     WARN,
     "no node has an intact copy of sb, so the plan creates an empty sb",
-    "ovn-northd and the ovn-controllers fill it again from nb, and pod traffic may be interrupted until they finish",
+    "ovn-northd fills it again from nb and assigns new tunnel keys, so pod traffic is interrupted until every node has "
+    "claimed its ports again and replaced its flows",
 )
 EMPTY_SB_NOTE = f"the old sb files stay on their nodes as {SB.file}.aside-TIME"
 _COUNT_RECORDS = (

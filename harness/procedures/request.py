@@ -25,9 +25,17 @@ from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedu
 from harness.procedures.readdress import plan_readdress
 from harness.procedures.recover import recover
 from harness.procedures.repair import plan_kick_only, repair
-from harness.procedures.restore import restore
+from harness.procedures.restore import _BackupComparer, restore
 from harness.procedures.retire import plan_retirement
-from harness.procedures.steps import RemoveChassis, RestartOutdated, RestoreBackup, RollNextPod, SetAside, StopCentral
+from harness.procedures.steps import (
+    RemoveChassis,
+    RestartOutdated,
+    RestoreBackup,
+    RollNextPod,
+    SetAside,
+    StageBackup,
+    StopCentral,
+)
 from harness.util.quoting import word
 
 
@@ -63,6 +71,15 @@ class PlanRequest:
     """The address that ``node`` had when the change started. It identifies an old node whose Node object is deleted."""
     is_resumed: bool = field(default=False, repr=False, compare=False)
     """Whether the request continues a recorded run. It is never stored."""
+    offline: bool = field(default=False, repr=False)
+    """Whether ``restore`` bootstraps from the backup even if the difference is small. It is never stored."""
+    compare_backup: _BackupComparer | None = field(default=None, repr=False, compare=False)
+    """For ``restore``, the function that reads the difference from the running database. It is never stored."""
+
+    @property
+    def accepts_outage(self) -> bool:
+        """Whether the operator has agreed that the plan may leave a database without quorum."""
+        return self.accept_stall or self.offline
 
     @property
     def description(self) -> str:
@@ -78,7 +95,7 @@ class PlanRequest:
         if self.from_kubernetes:
             return (self.verb, self.node, "--from-kubernetes")
         option = "--database" if self.verb == PlanVerb.RESTORE else "--with"
-        return (self.verb, self.node, *((option, self.spare) if self.spare else ()))
+        return (self.verb, self.node, *((option, self.spare) if self.spare else ()), *("--offline",) * self.offline)
 
     @property
     def arguments(self) -> tuple[str, ...]:
@@ -115,9 +132,11 @@ class PlanRequest:
     @classmethod
     def from_plan(cls, plan: Plan) -> PlanRequest:
         """Reconstruct the request that produced ``plan``."""
-        backup = next((step for step in plan.steps if isinstance(step, RestoreBackup)), None)
+        backup = next((step for step in plan.steps if isinstance(step, RestoreBackup | StageBackup)), None)
         if backup is not None:
-            return cls(plan.procedure, plan.verb, backup.file, backup.database.value)
+            return cls(
+                plan.procedure, plan.verb, backup.file, backup.database.value, offline=isinstance(backup, StageBackup)
+            )
         spare = plan.new.node if plan.verb == PlanVerb.REPLACE and plan.new is not None else ""
         stall, gone = _accepts_stall(plan), _find_gone_nodes(plan)
         batch_sizes = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
@@ -150,7 +169,9 @@ def _find_gone_nodes(plan: Plan) -> tuple[str, ...]:
 
 
 _RECORDED_FIELDS = tuple(
-    entry.name for entry in fields(PlanRequest) if entry.name not in ("given", "saved", "function", "is_resumed")
+    entry.name
+    for entry in fields(PlanRequest)
+    if entry.name not in ("given", "saved", "function", "is_resumed", "offline", "compare_backup")
 )
 
 
@@ -264,7 +285,14 @@ def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files:
     if request.verb == PlanVerb.RECOVER:
         return recover(view, request.gone, request.node, read_files)
     if request.verb == PlanVerb.RESTORE:
-        return restore(view, request.node, request.spare)
+        return restore(
+            view,
+            request.node,
+            request.spare,
+            offline=request.offline,
+            compare=request.compare_backup,
+            inspect_files=read_files,
+        )
     if request.verb == PlanVerb.REPAIR:
         return repair(
             view,

@@ -137,7 +137,7 @@ IRREVERSIBLE_STEPS: dict[type[Step], str] = {
     Kick: _SERVER_ID_LOSS,
     Remove: _SERVER_ID_LOSS,
     RemoveStale: _SERVER_ID_LOSS,
-    FoundCluster: "Data that existed only on the lost members is discarded.",
+    FoundCluster: "Data that is not in the source of the new cluster is discarded.",
     RestoreBackup: "Writes made after the backup remain only in the copy that this plan saves first.",
 }
 """The irreversible step types, and what each one destroys."""

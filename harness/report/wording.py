@@ -10,7 +10,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.plan import compute_safe_points as compute_safe_points  # noqa: PLC0414
-from harness.procedures.steps import RestoreBackup, Step
+from harness.procedures.steps import RestoreBackup, StageBackup, Step
 from harness.util.quoting import clean
 
 NO_QUORUM = "NO QUORUM"
@@ -67,7 +67,7 @@ def format_margins(values: Mapping[str, int]) -> str:
 def subject(plan: Plan) -> str:
     """Return the plan's operation (such as ``remove``) and its target nodes, with their addresses."""
     for step in plan.steps:
-        if isinstance(step, RestoreBackup):  # A restore changes a database. Its target node is only the leader.
+        if isinstance(step, RestoreBackup | StageBackup):  # A restore changes a database, not its target node.
             return f"{plan.verb} {step.database} from {clean(step.file)}"
     old = f"{plan.old.node} ({plan.old.address})" if plan.old else ""
     new = f"{plan.new.node} ({plan.new.address})" if plan.new else ""

@@ -10,6 +10,7 @@ from harness.cluster._pod_stops import PodStop, read_pod_stops
 from harness.cluster._quorum import QuorumReader, watch_quorum
 from harness.cluster.faults import FaultKind
 from harness.executor import (
+    BackupRestores,
     Capability,
     Executor,
     LabExecutor,
@@ -131,6 +132,8 @@ class ExecutorWrapper:
     set_aside = _intercepted(Executor.set_aside)
     found_cluster = _intercepted(Executor.found_cluster)
     restore = _intercepted(Executor.restore)
+    restore_rows = _intercepted(BackupRestores.restore_rows)
+    stage_backup = _intercepted(BackupRestores.stage_backup)
     reset_agents = _intercepted(Executor.reset_agents)
     remove_chassis = _intercepted(Executor.remove_chassis)
     cordon = _intercepted(NodeCommands.cordon)

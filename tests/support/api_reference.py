@@ -19,7 +19,8 @@ STEP_GROUPS = {
     "documented": "Commands from the Kube-OVN documentation",
     "manual": "Other runbook commands",
     "repair": "Repair a member",
-    "recover": "Recover or restore a database",
+    "recover": "Recover a database",
+    "_restore": "Restore a backup",
     "retire": "Remove a node from Kubernetes",
 }
 """The heading for each module of ``harness.procedures.steps`` that defines steps."""

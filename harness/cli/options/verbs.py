@@ -135,6 +135,11 @@ VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
                 type=click.Choice(("nb", "sb")),
                 help="Require FILE to be a backup of this database.",
             ),
+            click.option(
+                "--offline",
+                is_flag=True,
+                help="Stop ovn-central and bootstrap the database from FILE, even if the difference is small.",
+            ),
         ),
     ),
     "recover": ("Rebuild the databases after losing most members. Uses the most up-to-date copy.", (recovery_options,)),
@@ -155,6 +160,7 @@ class ChangeOptions(OptionGroup):
     accept_stall: bool = False
     mend: bool = False
     agents_at_once: int | None = None
+    offline: bool = False
 
 
 def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., None]) -> None:
@@ -187,7 +193,9 @@ def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., Non
                 parsed.procedure, verb, parsed.node or parsed.copy, spare, parsed.accept_stall, gone=parsed.gone
             )
             batch_size, from_kubernetes = parsed.agents_at_once or 0, parsed.from_kubernetes
-            request = replace(request, at_once=batch_size, from_kubernetes=from_kubernetes, mend=parsed.mend)
+            request = replace(
+                request, at_once=batch_size, from_kubernetes=from_kubernetes, mend=parsed.mend, offline=parsed.offline
+            )
             handler(context, bind_procedure(request), **context.params)
 
         for option in (click.pass_context, options, procedure_options, *reversed(verb_options)):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import ClusterView
+from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder
 
@@ -19,6 +20,8 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
         alive = all(step.pending(view) is None for step in saved_plan.steps[:1] if isinstance(step, AwaitInOrder))
         if not alive or _summarize_effect(saved_plan, view) != _summarize_effect(new_plan, view):
             return new_plan
+    if saved_plan.verb == PlanVerb.RESTORE:  # The operator confirms the current difference, not the saved one.
+        saved_plan = replace(saved_plan, order=new_plan.order, notes=new_plan.notes)
     return replace(saved_plan, checks=new_plan.checks)
 
 

@@ -9,6 +9,7 @@ shows how to use the steps in your own procedure. The classes' docstrings are pu
 
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
+from harness.procedures.steps._restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
 from harness.procedures.steps.documented import (
@@ -47,11 +48,9 @@ from harness.procedures.steps.recover import (
     AwaitBootstrap,
     AwaitLeader,
     CheckCopy,
-    CompareBackup,
     FoundCluster,
     ResetAgents,
     RestartWriter,
-    RestoreBackup,
     SetOldAside,
     StopCentral,
 )
@@ -131,6 +130,7 @@ __all__ = [
     "SetOldAside",
     "ShowStatus",
     "Sleep",
+    "StageBackup",
     "Step",
     "StopCentral",
     "StopMachine",

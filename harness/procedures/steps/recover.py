@@ -1,27 +1,24 @@
-"""Steps that rebuild a database from its last copy after a permanent loss of quorum, or restore a backup.
+"""Steps that rebuild a database from its last copy after a permanent loss of quorum.
 
 The last copy is never modified. The new cluster starts from a new file, and the old file stays in the same directory
 under another name. See "Recovering from permanent loss of a quorum" in ovsdb(7).
-
-A backup is restored into a running database in a single transaction (ovsdb-client(1), ``restore``).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
 from harness.cluster._copy_scripts import CHECK_CONVERSION, as_one_line
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION, BackupFile, read_backup
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
-from harness.errors import Refused, StepFailed
 from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps._restore import CompareBackup as CompareBackup  # noqa: PLC0414
+from harness.procedures.steps._restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.documented import DeletePods
@@ -349,119 +346,3 @@ class RestartWriter(DeletePods):
     done = "the {0.app} pods have restarted since the databases came up"
     unseen = True
     ends_itself = True
-
-
-def _read_unchanged_backup(file: str, digest: str) -> BackupFile:
-    backup = read_backup(Path(file))
-    if backup.digest != digest:
-        raise Refused(
-            f"{file} has changed since the plan was created",
-            todo=f"generate the plan again: ovnswap plan restore {word(file)}",
-        )
-    return backup
-
-
-@dataclass(frozen=True)
-class CompareBackup(Step):
-    """Check that the backup comes from this installation and has the database's schema, and report its row counts."""
-
-    database: Database
-    file: str
-    digest: str
-    read_only: ClassVar[bool] = True
-    heading = "compare the backup with the running {0.database}"
-    done = "the backup and the database have the same mac_prefix, and you have compared their row counts"
-    unseen = True
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        table = "NB_Global" if self.database is Database.NB else "SB_Global"
-        query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
-        current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
-        current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
-        return f"ovsdb-tool query {word(self.file)} {word(query)}", current
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if view.leader(self.database) is None:
-            why = "a backup is restored through the leader"
-            return Problem(
-                f"{self.database} has no leader",
-                why=why,
-                todo="run ovnswap status and fix the problems it reports first",
-            )
-        return None
-
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        backup, leader = _read_unchanged_backup(self.file, self.digest), view.leader(self.database)
-        assert leader is not None, "blocked() saw a leader in this view"
-        if executor.name == "sim":
-            return Reply(0, "skipped: the simulator has no real rows to compare")
-        copy = executor.backup(self.database, leader[0])
-        if not copy.ok:
-            raise StepFailed(f"failed to copy {self.database}: {copy.text}", todo="rerun this command")
-        current = read_backup(Path(copy.text))
-        if backup.installation_id and current.installation_id and backup.installation_id != current.installation_id:
-            set_identity = f"ovn-nbctl set NB_Global . options:{INSTALLATION_ID_OPTION}={word(backup.installation_id)}"
-            set_identity = lines.in_pod(view, lines.find_leader_pod_name(view, Database.NB), set_identity)
-            raise Refused(
-                f"{self.file} belongs to a different cluster: "
-                f"its {INSTALLATION_ID_OPTION} is {backup.installation_id}, but this cluster's "
-                f"is {current.installation_id}",
-                why="restoring it would replace this cluster's data",
-                todo="use a backup of this cluster. If the databases were re-created after a total loss, ovn-northd "
-                f"has generated a new {INSTALLATION_ID_OPTION}. In that case, "
-                f"restore the old value: {set_identity}; then rerun this "
-                "command",
-            )
-        # The suggested conversion must use the running server's schema. The schema file that OVN installs has
-        # ephemeral columns, which clustered databases lack.
-        schema, socket = f"ovn-{self.database}.ovsschema", f"unix:/var/run/ovn/ovn{self.database}_db.sock"
-        pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
-        get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")
-        convert = f"ovsdb-tool convert {word(self.file)} {schema} {word(f'{self.file}.converted')}"
-        todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
-        if backup.schema_version != current.schema_version:
-            seen = (
-                f"{self.file} has schema version {backup.schema_version}, "
-                f"but {self.database} has {current.schema_version}"
-            )
-            raise Refused(seen, why="the backup was created by a different OVN release", todo=todo)
-        if differing := sorted({name for name, _ in backup.columns.items() ^ current.columns.items()}):
-            more = f" and {len(differing) - 1} more" if len(differing) > 1 else ""
-            seen = f"{self.file} and {self.database} have the same schema version, but differ in {differing[0]}{more}"
-            raise Refused(seen, why="the server would reject the backup", todo=todo)
-        changed = [f"{table} {backup.row_counts[table]} (now {count})" for table, count in current.row_counts.items()]
-        return Reply(0, f"rows in the backup: {', '.join(changed)}")
-
-
-@dataclass(frozen=True)
-class RestoreBackup(Step):
-    """Replace the contents of the database with the backup, in a single transaction on the leader.
-
-    The servers and the Raft configuration do not change. ovn-northd regenerates sb from nb.
-    """
-
-    database: Database
-    file: str
-    digest: str
-    heading = "restore {0.database} from the backup"
-    undone = "run ovnswap plan restore FILE with the backup of {0.database} that this plan took earlier"
-    done = "{0.database} contains the data from {0.file}"
-    unseen = True
-    phase = PlanPhase.RECOVER
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
-        restore = lines.in_pod(view, lines.find_leader_pod_name(view, self.database), "")
-        restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
-        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{word(self.file)}",)
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
-
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        backup, leader = _read_unchanged_backup(self.file, self.digest), view.leader(self.database)
-        assert leader is not None, "blocked() saw a leader in this view"
-        why = "the restore is a single transaction, so it was applied either completely or not at all"
-        todo = "if the error mentions a table, column or constraint, use a different backup; otherwise, "
-        self.accepted(executor.restore(self.database, leader[0], backup.path), f"{todo}rerun this command", why)
-        return Reply(0, f"restored: {backup.format_row_counts()}")

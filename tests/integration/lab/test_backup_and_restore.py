@@ -60,7 +60,16 @@ def test_restore_returns_rows_to_state_of_backup(tmp_path: Path, monkeypatch: py
             result = ovnswap("apply", "restore", file["path"], "--backend", "kube", "--yes", *options)
             assert result.exit_code == 0, result.output
             before_first_step = " ".join(result.stderr.partition("digest:")[0].split())
-            assert re.search(rf"{file['database']} now contains \d+ \w+, .*\b\d+ Address_Set", before_first_step)
+            assert re.search(rf"difference in {file['database']}: ", before_first_step)
+            if file["database"] == "nb":
+                assert "Port_Group: 1 added, 1 deleted" in before_first_step
+                assert "rollout restart deployment/kube-ovn-controller" in " ".join(result.stdout.split())
+        assert names() == ["saved"]
+
+        transact(Database.NB, insert("later"))
+        nb_file = backup["files"][0]["path"]
+        result = ovnswap("apply", "restore", nb_file, "--offline", "--backend", "kube", "--yes", *options)
+        assert result.exit_code == 0, result.output
         assert names() == ["saved"]
 
         result = ovnswap(*backup_command)

@@ -14,8 +14,7 @@ from tests.support.operations.backend_adapter import connect_kube_executor
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 
 
-@pytest.mark.parametrize("database", list(Database))
-def test_restore_accepts_backup_of_simulated_lab(operators, tmp_path, monkeypatch, database):
+def take_backup(operators, tmp_path, monkeypatch, database):
     client = operators.lab.client()
     client.start()
     operators.lab.sleep(3)
@@ -24,7 +23,39 @@ def test_restore_accepts_backup_of_simulated_lab(operators, tmp_path, monkeypatc
         executor = connect_kube_executor(operators.lab, tmp_path, patch)
         backup = executor.backup(database, "kube-ovn-control-plane").text
         executor.close()
+    return backup
+
+
+@pytest.mark.parametrize("database", list(Database))
+def test_restore_accepts_backup_of_simulated_lab(operators, tmp_path, monkeypatch, database):
+    backup = take_backup(operators, tmp_path, monkeypatch, database)
+    client = operators.lab.client()
+    client.start()
+    operators.lab.sleep(3)
+    client.stop()
     for command in (("plan", "restore", backup), ("apply", "restore", backup, "--yes")):
+        result = operators.type(*command)
+        assert result.exit_code == ExitCode.OK, result.output
+
+
+@pytest.mark.parametrize(
+    ("database", "title"),
+    [
+        (Database.NB, "stop ovn-central"),
+        (Database.NB, "bootstrap nb"),
+        (Database.NB, "nb files on kube-ovn-control-plane3"),
+        (Database.SB, "reset the sb cluster state"),
+    ],
+)
+@pytest.mark.sampled("killed offline restores", 2)
+def test_killed_offline_restore_resumes(operators, tmp_path, monkeypatch, database, title):
+    backup = take_backup(operators, tmp_path, monkeypatch, database)
+    operators.killed_at(title, "apply", "restore", backup, "--offline", "--yes")
+    result = operators.type("resume", "--yes")
+    assert result.exit_code == ExitCode.OK, result.output
+    assert "restart kube-ovn-controller" in result.stderr
+    assert ("reset the sb cluster state" in result.stderr) == (database is Database.SB)
+    for command in (("status",), ("check", "remove", "kube-ovn-control-plane")):
         result = operators.type(*command)
         assert result.exit_code == ExitCode.OK, result.output
 

@@ -130,10 +130,9 @@ async def gunzip(call: ProgramCall) -> int:
 
 
 async def emulate_restore(lab: SimulatedExecutor, pod: dict[str, Any], client: Any, call: ProgramCall) -> int:
-    """Emulate ``ovsdb-client restore`` with the simulator's ``restore`` method. The lab's ``client`` runs a backup."""
-    if call.words[1] == "backup":
+    """Emulate ``ovsdb-client restore`` with the simulator's ``restore`` method. The lab's ``client`` runs the rest."""
+    if call.words[1] != "restore":
         return await client(call)
-    assert call.words[1] == "restore"
     assert await call.streams.read()
     database = next(candidate for candidate in Database if candidate.schema == call.words[3])
     return lab.restore(database, pod["spec"]["nodeName"], Path("backup")).code

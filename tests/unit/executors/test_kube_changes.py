@@ -77,6 +77,8 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "set_aside": ("n1", ("ovnnb_db.db",)),
     "found_cluster": (Database.NB, "n1"),
     "restore": (Database.NB, "n1", Path(__file__)),
+    "restore_rows": (Database.NB, "n1", b"[]"),
+    "stage_backup": (Database.NB, "n1", Path(__file__), "staged"),
     "reset_agents": (),
     "remove_chassis": ("n1",),
     "cordon": ("n1", True),

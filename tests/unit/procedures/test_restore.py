@@ -5,19 +5,26 @@ from __future__ import annotations
 import gzip
 import json
 import re
+import shutil
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from harness.errors import BadInput, Refused
+from harness.cluster import CENTRAL, Database
+from harness.cluster._restore_scripts import NOT_SENT
+from harness.errors import BadInput, Refused, StepFailed
 from harness.executor import Reply
+from harness.operations._restore_difference import with_comparison
 from harness.procedures.plan import load
+from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.restore import restore
-from harness.procedures.steps import CompareBackup, RestoreBackup
+from harness.procedures.steps import CompareBackup, RestoreBackup, StageBackup
+from harness.procedures.steps.projection import with_workload
 from harness.report import json_data as data
 from harness.report.wording import subject
-from tests.support.backups import create_backup, insert, write_backup
+from tests.support.backups import create_backup, delete, insert, write_backup
 from tests.support.cli import error_message, ovnswap
 from tests.support.views import healthy
 
@@ -67,7 +74,7 @@ def test_restore_refuses_backup_of_other_cluster(tmp_path):
     plan = restore(view, str(create_backup(tmp_path / "nb.backup")))
     compare = next(step for step in plan.steps if isinstance(step, CompareBackup))
     same = compare.act(FileBackedExecutor(create_backup(tmp_path / "now", names=())), view)
-    assert "Address_Set 1 (now 0)" in same.text
+    assert "Address_Set: 1 added" in same.text
     with pytest.raises(Refused, match=r"mac_prefix .*0a:ff:ff") as refused:
         compare.act(FileBackedExecutor(create_backup(tmp_path / "other", prefix="0a:ff:ff")), view)
     assert " ovn-nbctl set NB_Global . options:mac_prefix=" in refused.value.todo, (
@@ -159,3 +166,145 @@ def test_restore_reports_unknown_age_without_timestamp(tmp_path):
 def test_restore_plan_is_titled_with_database_and_file(tmp_path):
     path = create_backup(tmp_path / "copy.db", "sb")
     assert subject(restore(healthy(3).view(), str(path))) == f"restore sb from {path}"
+
+
+# -- The difference and the choice of a method --
+
+LARGE_NAMES = tuple(f"{number}{'x' * 100_000}" for number in range(4))
+
+
+class ScriptedExecutor(FileBackedExecutor):
+    """An executor that records the nodes that it contacts, and answers a restore with ``reply``."""
+
+    def __init__(self, now, view, reply=Reply(0, "[{}]")):  # noqa: B008
+        super().__init__(now)
+        self.view, self.reply, self.copied, self.written = lambda: view, reply, [], []
+
+    def backup(self, database, node):
+        self.copied.append(node)
+        return super().backup(database, node) if self.now else Reply(1, "no space left")
+
+    def restore_rows(self, _database, node, _transaction):
+        self.written.append(node)
+        return self.reply
+
+
+def with_election_timer(view, milliseconds):
+    reports = (replace(report, status=replace(report.status, election_timer=milliseconds)) for report in view.reports)
+    return replace(view, reports=tuple(reports))
+
+
+def plan_with_difference(view, backup, now, **options):
+    request = PlanRequest("guarded", "restore", str(backup), **options)
+    return build_plan(with_comparison(request, ScriptedExecutor(now, view)), view, lambda _node: None)
+
+
+def find_step(plan, step_type):
+    return next((step for step in plan.steps if isinstance(step, step_type)), None)
+
+
+@pytest.fixture
+def backup_and_now(tmp_path):
+    """A backup with the address set "a", and a database that has lost it."""
+    return write_backup(tmp_path / "backup", insert(1, "a")), write_backup(tmp_path / "now", insert(1, "a"), delete(1))
+
+
+@pytest.mark.parametrize(("election_timer", "step_type"), [(5000, RestoreBackup), (200, StageBackup)])
+def test_restore_selects_method_by_blocking_time(tmp_path, election_timer, step_type):
+    backup = write_backup(tmp_path / "backup", *(insert(number, name) for number, name in enumerate(LARGE_NAMES, 1)))
+    view = with_election_timer(healthy(3).view(), election_timer)
+    plan = plan_with_difference(view, backup, write_backup(tmp_path / "now", insert(9, "newer")))
+    assert find_step(plan, step_type)
+    assert not plan.refusals
+    assert "Address_Set: 4 added, 1 deleted" in plan.notes[1]
+    assert PlanRequest.from_plan(plan).offline == (step_type is StageBackup)
+    assert load(data.dump(plan.as_dict()), "plan.json") == plan
+
+
+def test_online_step_refuses_difference_that_could_cause_election(tmp_path):
+    backup = write_backup(tmp_path / "backup", *(insert(number, name) for number, name in enumerate(LARGE_NAMES, 1)))
+    view = with_election_timer(healthy(3).view(), 200)
+    executor = ScriptedExecutor(write_backup(tmp_path / "now"), view)
+    with pytest.raises(Refused, match="--offline"):
+        find_step(restore(view, str(backup)), RestoreBackup).act(executor, view)
+    assert not executor.written
+
+
+def test_restore_copies_from_follower_and_writes_to_leader(backup_and_now):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    executor, leader = ScriptedExecutor(now, view), view.leader(Database.NB)[0]
+    plan = restore(view, str(backup))
+    for step_type in (CompareBackup, RestoreBackup):
+        assert "Address_Set: 1 added" in find_step(plan, step_type).act(executor, view).text
+    assert len(executor.copied) == 2
+    assert leader not in executor.copied
+    assert executor.written == [leader]
+
+
+def test_restore_sends_nothing_if_no_row_differs(backup_and_now):
+    (backup, _), view = backup_and_now, healthy(3).view()
+    executor = ScriptedExecutor(backup, view)
+    assert find_step(restore(view, str(backup)), RestoreBackup).act(executor, view).ok
+    assert not executor.written
+
+
+@pytest.mark.parametrize(
+    ("reply", "error_type", "pattern"),
+    [
+        (Reply(0, '[{},{"error":"timed out"},null]'), StepFailed, "no row was changed"),
+        (Reply(0, '[{},{},{"error":"I/O error"}]'), StepFailed, "I/O error.*completely or not at all"),
+        (Reply(0, ""), StepFailed, "completely or not at all"),
+        (Reply(142, "Alarm clock"), StepFailed, "completely or not at all"),
+        (Reply(NOT_SENT, "python3 not found"), Refused, "--offline"),
+    ],
+)
+def test_failed_restore_reports_state_of_database(backup_and_now, reply, error_type, pattern):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    with pytest.raises(error_type, match=pattern):
+        find_step(restore(view, str(backup)), RestoreBackup).act(ScriptedExecutor(now, view, reply), view)
+
+
+def test_failed_copy_appears_in_plan_and_stops_first_step(backup_and_now):
+    (backup, _), view = backup_and_now, healthy(3).view()
+    plan = plan_with_difference(view, backup, None)
+    assert "no space left" in plan.notes[1]
+    with pytest.raises(StepFailed, match="no space left"):
+        plan.steps[0].act(ScriptedExecutor(None, view), view)
+
+
+def test_saved_plan_shows_current_difference(backup_and_now):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    saved = plan_with_difference(view, backup, backup)
+    assert "Address_Set: 1 added" in plan_with_difference(view, backup, now, saved=saved).notes[1]
+
+
+def test_plan_warns_about_pods_only_if_ports_are_deleted(tmp_path):
+    backup, view = create_backup(tmp_path / "backup"), healthy(3).view()
+    for table, is_warned in (("Address_Set", False), ("Logical_Switch", True)):
+        now = shutil.copy(backup, tmp_path / table)
+        operation = {"op": "insert", "table": table, "row": {"name": "newer"}}
+        subprocess.run(["ovsdb-tool", "transact", now, json.dumps(["OVN_Northbound", operation])], check=True)
+        assert any("lose their network" in note for note in plan_with_difference(view, backup, now).notes) == is_warned
+
+
+def test_offline_restore_is_refused_if_node_ips_omits_member(backup_and_now):
+    view = healthy(3).view()
+    central = view.workload(CENTRAL)
+    view = with_workload(view, replace(central, env={**central.env, "NODE_IPS": ",".join(view.node_ips[:2])}))
+    assert "DRIFT" in [check.id for check in restore(view, str(backup_and_now[0]), offline=True).refusals]
+
+
+@pytest.mark.parametrize("form", ["sh", "md"])
+def test_export_warns_about_new_uuids_unless_offline(backup_and_now, form):
+    for options in ((), ("--offline",)):
+        result = ovnswap("plan", "restore", str(backup_and_now[0]), "-o", form, *options)
+        assert result.exit_code == 0, result.output
+        assert ("re-creates" in result.stdout) == ("ovsdb-client restore" in result.stdout) == (not options)
+
+
+@pytest.mark.parametrize("database", ["nb", "sb"])
+def test_offline_restore_can_be_rehearsed_with_faults(tmp_path, database):
+    path, faults = create_backup(tmp_path / "backup", database), "operator-dies,lost-answer"
+    result = ovnswap("rehearse", "restore", str(path), "--offline", "--faults", faults, "--runs", "8", "-o", "json")
+    assert result.exit_code == 0, result.output
+    assert json.loads(result.stdout)["ends"]["done"] >= 6

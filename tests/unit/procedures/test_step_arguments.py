@@ -5,18 +5,17 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import fields, replace
-from pathlib import Path
 
 import pytest
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus
-from harness.cluster.backup_file import BackupFile
+from harness.cluster._row_difference import RowDifference, TableDifference
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
 from harness.procedures import guarded, steps
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.python_procedure import ProcedureError, PythonProcedure
-from harness.procedures.steps import Step, recover
+from harness.procedures.steps import Step, _restore
 from harness.procedures.steps._arguments import ARGUMENT_FORMS
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.messages import mentions
@@ -241,10 +240,12 @@ def observe_run(step: Step, view: ClusterView) -> tuple[object, ...]:
 
 @every_step_class
 def test_run_uses_every_argument_that_changes_commands(cls, monkeypatch):
-    def read_backup(path: Path) -> BackupFile:
-        return BackupFile(path, Database.NB, {}, "", None, "digest" if path.name != "ovnsb_db.db" else "", "7.0.0", {})
+    def compare_with_backup(executor, _view, database, file, _digest) -> RowDifference:
+        executor.compare(database, file)
+        return RowDifference({"ACL": TableDifference(added=1)}, file.encode())
 
-    monkeypatch.setattr(recover, "read_backup", read_backup)
+    monkeypatch.setattr(_restore, "_require_unchanged_backup", lambda *_: None)
+    monkeypatch.setattr(_restore, "compare_with_backup", compare_with_backup)
     step = build_sample(cls)
     bases = [step, *(replace(step, **{name: value}) for name, value in OTHER_BASES if name in step.as_dict())]
     unused = []

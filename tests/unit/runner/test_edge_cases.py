@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES
+from harness.cluster._row_difference import DatabaseRows
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Inconclusive, Interrupted, Refused, StepFailed, StoppedSafe
 from harness.executor import Capability, Reply
@@ -16,7 +17,7 @@ from harness.invariants import Monitor, RunContext
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps import recover
+from harness.procedures.steps._restore import _require_same_schema
 from harness.procedures.steps.manual import KickSilent
 from harness.procedures.steps.projection import explain_swappable
 from harness.procedures.steps.repair import find_allowed_leaders
@@ -69,14 +70,10 @@ def test_roll_command_waits_for_replacement_of_unscheduled_pod():
 
 
 @pytest.mark.parametrize(("ready", "pod"), [(True, POD[A]), (False, "<POD>")])
-def test_schema_conversion_advice_reads_schema_from_ready_pod(ready, pod, monkeypatch):
-    def read(path):
-        columns = {"a": 1, "b": 1} if path.name == "old" else {}
-        return SimpleNamespace(digest="digest", installation_id="", schema_version="7.0.0", columns=columns)
-
-    monkeypatch.setattr(recover, "read_backup", read)
-    with pytest.raises(Refused, match=rf"\ba and 1 more\b.* kube-system {pod} -c"):
-        run_step(steps.CompareBackup(NB, "old", "digest"), healthy(1).put_pod(POD[A], ready=ready))
+def test_schema_conversion_advice_reads_schema_from_ready_pod(ready, pod):
+    backup, current = (DatabaseRows({"tables": {"T": {"columns": dict.fromkeys(names)}}}, {}) for names in ("ab", ""))
+    with pytest.raises(Refused, match=rf"\bT\.a and 1 more\b.* kube-system {pod} -c"):
+        _require_same_schema(healthy(1).put_pod(POD[A], ready=ready).view(), NB, "old", backup, current)
 
 
 # -- preconditions and completion --------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor, LabExecutor, NodeCommands
+from harness.executor import BackupRestores, Executor, LabExecutor, NodeCommands
 from harness.executors import create
 from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
@@ -35,7 +35,11 @@ def test_wrapper_forwards_every_executor_method() -> None:
 def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
     """``Executor`` declares its mutating methods between ``kick`` and ``wait``."""
     names = methods(Executor)
-    changes = {*names[names.index("kick") : names.index("wait")], *methods(NodeCommands)} - HARMLESS
+    changes = {
+        *names[names.index("kick") : names.index("wait")],
+        *methods(NodeCommands),
+        *methods(BackupRestores),
+    } - HARMLESS
     intercepted: list[str] = []
 
     class Listener(ExecutorWrapper):

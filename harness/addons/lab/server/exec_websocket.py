@@ -51,12 +51,12 @@ class ExecChannels:
 
     async def read(self, min_bytes: int = 0) -> bytes:
         """Read all standard input, or stop after at least ``min_bytes`` bytes, because clients may leave it open."""
-        content = b""
+        content = bytearray()
         while self._reads and (data := await self._input.get()) is not None:
             content += data
             if min_bytes and len(content) >= min_bytes:
                 break
-        return content
+        return bytes(content)
 
     def streams(self) -> Streams:
         return Streams(self.writer(STDOUT), self.writer(STDERR), self.read)

@@ -1,0 +1,278 @@
+"""Steps that restore a backup and keep the UUID of every row.
+
+:class:`RestoreBackup` applies a small difference to the running database. For a large difference, :class:`StageBackup`
+puts the backup on a node, and the steps of a recovery bootstrap a new cluster from it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import ClassVar, cast
+
+from harness.cluster import CENTRAL, ClusterView, Database, Fact
+from harness.cluster._copy_scripts import as_one_line
+from harness.cluster._restore_scripts import NOT_SENT, STAGE
+from harness.cluster._row_difference import DatabaseRows, RowDifference, compare_rows, read_rows
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION, check_readable
+from harness.cluster.backup_sources import select_sources
+from harness.errors import Refused, StepFailed
+from harness.executor import BackupRestores, Executor, Reply
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
+from harness.procedures.steps.command_comments import CommentKind, with_comment
+from harness.util.quoting import clean, word
+
+_CONFLICT_ERRORS = ("timed out", "duplicate uuid", "constraint violation", "referential integrity violation")
+"""The errors with which OVSDB rejects a restore if another client has changed the rows since they were copied."""
+
+
+@dataclass(frozen=True, slots=True)
+class FollowUp:
+    """The tag of a plan's note that asks the operator to run ``command`` after the plan."""
+
+    command: str
+
+
+def max_blocking_seconds(view: ClusterView, database: Database) -> float:
+    """Return the time for which a transaction may block the servers of ``database``, which must have a leader.
+
+    A leader sends a heartbeat after a third of the election timer, so followers tolerate a pause of two thirds. The
+    limit is half of that, because the estimate may be too low.
+    """
+    leader = view.leader(database)
+    assert leader is not None, "the caller has checked that there is a leader"
+    return leader[1].election_timer / 1000 / 3
+
+
+def compare_with_backup(
+    executor: Executor, view: ClusterView, database: Database, file: str, digest: str
+) -> RowDifference:
+    """Copy the running database, and return its difference from the backup ``file`` with the checksum ``digest``.
+
+    Raise :class:`Refused` if the backup is from another installation or has another schema, or if no member is known to
+    have the current rows. Raise :class:`StepFailed` if no member can be copied.
+    """
+    for node in select_sources(view, database):
+        if (copy := executor.backup(database, node)).ok:
+            break
+    else:
+        raise StepFailed(f"failed to copy {database}: {copy.text}", why="no row was changed", todo="rerun this command")
+    current, backup = read_rows(Path(copy.text)), _read_backup_rows(file, digest)
+    _require_same_installation(view, file, backup.installation_id, current.installation_id)
+    _require_same_schema(view, database, file, backup, current)
+    return compare_rows(current, backup)
+
+
+@lru_cache(maxsize=1)
+def _read_backup_rows(file: str, digest: str) -> DatabaseRows:
+    """Read the backup once for all comparisons of a restore. ``digest`` only identifies the cached result."""
+    return read_rows(Path(file))
+
+
+def _require_same_installation(view: ClusterView, file: str, backup_id: str, current_id: str) -> None:
+    if not backup_id or not current_id or backup_id == current_id:
+        return
+    set_identity = f"ovn-nbctl set NB_Global . options:{INSTALLATION_ID_OPTION}={word(backup_id)}"
+    set_identity = lines.in_pod(view, lines.find_leader_pod_name(view, Database.NB), set_identity)
+    raise Refused(
+        f"{file} belongs to a different cluster: "
+        f"its {INSTALLATION_ID_OPTION} is {backup_id}, but this cluster's is {current_id}",
+        why="restoring it would replace this cluster's data",
+        todo="use a backup of this cluster. If the databases were re-created after a total loss, ovn-northd "
+        f"has generated a new {INSTALLATION_ID_OPTION}. In that case, "
+        f"restore the old value: {set_identity}; then rerun this command",
+    )
+
+
+def _require_same_schema(
+    view: ClusterView, database: Database, file: str, backup: DatabaseRows, current: DatabaseRows
+) -> None:
+    # The suggested conversion must use the running server's schema. The schema file that OVN installs has
+    # ephemeral columns, which clustered databases lack.
+    schema, socket = f"ovn-{database}.ovsschema", f"unix:/var/run/ovn/ovn{database}_db.sock"
+    pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
+    get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
+    convert = f"ovsdb-tool convert {word(file)} {schema} {word(f'{file}.converted')}"
+    todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
+    backup_version, current_version = backup.schema.get("version"), current.schema.get("version")
+    if backup_version != current_version:
+        seen = f"{file} has schema version {backup_version}, but {database} has {current_version}"
+        raise Refused(seen, why="the backup was created by a different OVN release", todo=todo)
+    if differing := sorted({name for name, _ in backup.describe_columns() ^ current.describe_columns()}):
+        more = f" and {len(differing) - 1} more" if len(differing) > 1 else ""
+        seen = f"{file} and {database} have the same schema version, but differ in {differing[0]}{more}"
+        raise Refused(seen, why="the server would reject the backup", todo=todo)
+
+
+def _require_unchanged_backup(file: str, digest: str) -> None:
+    """Check that the file is still the one that was verified when the plan was built."""
+    check_readable(Path(file))
+    with Path(file).open("rb") as backup:
+        if hashlib.file_digest(backup, "sha256").hexdigest() != digest:
+            raise Refused(
+                f"{file} has changed since the plan was created",
+                todo=f"generate the plan again: ovnswap plan restore {word(file)}",
+            )
+
+
+@dataclass(frozen=True)
+class CompareBackup(Step):
+    """Check that the backup comes from this installation and has the database's schema, and report the difference."""
+
+    database: Database
+    file: str
+    digest: str
+    read_only: ClassVar[bool] = True
+    heading = "compare the backup with the running {0.database}"
+    done = "the backup and the database have the same mac_prefix, and you have compared their row counts"
+    unseen = True
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        table = "NB_Global" if self.database is Database.NB else "SB_Global"
+        query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
+        current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
+        current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
+        return f"ovsdb-tool query {word(self.file)} {word(query)}", current
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if view.leader(self.database) is None:
+            why = "a backup is restored through the leader"
+            return Problem(
+                f"{self.database} has no leader",
+                why=why,
+                todo="run ovnswap status and fix the problems it reports first",
+            )
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        _require_unchanged_backup(self.file, self.digest)
+        if executor.name == "sim":
+            return Reply(0, "skipped: the simulator has no real rows to compare")
+        return Reply(0, str(compare_with_backup(executor, view, self.database, self.file, self.digest)))
+
+
+@dataclass(frozen=True)
+class RestoreBackup(Step):
+    """Write the rows that differ from the backup to the running database, in a single transaction.
+
+    Every row keeps its UUID, and equal rows are not touched. The transaction fails if one of its rows has changed since
+    the step copied the database. The step is refused if the transaction could cause an election.
+
+    The printed command is ``ovsdb-client restore``, which instead re-creates every row with a new UUID.
+    """
+
+    database: Database
+    file: str
+    digest: str
+    heading = "restore {0.database} from the backup"
+    undone = "run ovnswap plan restore FILE with the backup of {0.database} that this plan took earlier"
+    done = "{0.database} contains the data from {0.file}"
+    only_if = (
+        "you accept that this command, unlike ovnswap apply, re-creates every row. That can interrupt the traffic of "
+        "all pods, and causes elections from about 30 MiB. A plan with --offline avoids both"
+    )
+    unseen = True
+    phase = PlanPhase.RECOVER
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
+        restore = lines.in_pod(view, lines.find_leader_pod_name(view, self.database), "")
+        restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
+        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{word(self.file)}",)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        _require_unchanged_backup(self.file, self.digest)
+        leader = view.leader(self.database)
+        assert leader is not None, "blocked() saw a leader in this view"
+        if executor.name == "sim":
+            self._require_response(executor.restore(self.database, leader[0], Path(self.file)))
+            return Reply(0, "restored: the simulator has no real rows, so it committed one transaction")
+        difference = compare_with_backup(executor, view, self.database, self.file, self.digest)
+        if not difference.tables:
+            return Reply(0, str(difference))
+        if difference.blocking_seconds > max_blocking_seconds(view, self.database):
+            raise Refused(
+                f"the difference is too large for one transaction: {difference}",
+                why=f"blocking the servers for about {difference.blocking_seconds:.1f} s could cause an election",
+                todo=self._offline_advice,
+            )
+        leader = executor.view().leader(self.database) or leader  # A large copy takes minutes.
+        reply = cast(BackupRestores, executor).restore_rows(self.database, leader[0], difference.transaction)
+        if reply.code == NOT_SENT:
+            raise Refused(reply.text, why="no row was changed", todo=self._offline_advice)
+        self._require_response(reply)
+        self._require_commit(reply.text)
+        return Reply(0, f"restored: {difference}")
+
+    @property
+    def _offline_advice(self) -> str:
+        return f"restore it while {CENTRAL} is stopped: ovnswap apply restore {word(self.file)} --offline"
+
+    def _require_response(self, reply: Reply) -> None:
+        why = "the restore is a single transaction, so it was applied either completely or not at all"
+        self.accepted(reply, "rerun this command, which shows and applies any remaining difference", why)
+
+    def _require_commit(self, response: str) -> None:
+        """Raise :class:`StepFailed` unless every operation succeeded. ovsdb-client exits with 0 in either case."""
+        try:
+            failure = next((result for result in json.loads(response) if result and "error" in result), None)
+        except (ValueError, TypeError):
+            self._require_response(Reply(1, f"invalid response: {clean(response[:200])}"))
+            return
+        if failure is None:
+            return
+        error = clean(f"{failure['error']}: {failure.get('details', '')}"[:300])
+        if failure["error"] not in _CONFLICT_ERRORS:
+            self._require_response(Reply(1, f"{error}; if this error persists, {self._offline_advice}"))
+        raise StepFailed(
+            f"{self.title}: another client changed the affected rows during the restore",
+            why=f"the server rejected the transaction, so no row was changed; {error}",
+            todo=f"rerun this command. If the rows keep changing, {self._offline_advice}",
+        )
+
+
+@dataclass(frozen=True)
+class StageBackup(Step):
+    """Store the backup as a clustered file next to the database on ``node``, from which :class:`FoundCluster` starts.
+
+    The running server and its file are not affected.
+    """
+
+    database: Database
+    file: str
+    digest: str
+    node: str
+    directory: str
+    heading = "copy the backup of {0.database} to {0.node}"
+    undone = "delete {0.directory}/{0.staged_name} on {0.node}"
+    done = "{0.directory}/{0.staged_name} exists on {0.node}"
+    on_node = True
+    unseen = True
+    phase = PlanPhase.PREPARE
+
+    @property
+    def staged_name(self) -> str:
+        """The name of the file on the node. It identifies the backup, so that an interrupted restore can resume."""
+        return f"ovnswap-restore-{self.database}-{self.digest[:12]}.db"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+        file = word(self.file)
+        arguments = f'{directory} {self.database.file} {word(self.staged_name)} "$(wc -c <{file})"'
+        where = (
+            f"on {clean(self.node)}, in a container of the {CENTRAL} image with the database directory and the backup"
+        )
+        return (with_comment(f"sh -c {word(as_one_line(STAGE))} sh {arguments} <{file}", where, CommentKind.LOCATION),)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        require_node_arguments(self, view)
+        _require_unchanged_backup(self.file, self.digest)
+        reply = cast(BackupRestores, executor).stage_backup(self.database, self.node, Path(self.file), self.staged_name)
+        return self.accepted(reply, "fix this error, then rerun this command", "the step changes no database file")

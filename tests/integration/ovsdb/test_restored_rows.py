@@ -1,0 +1,195 @@
+"""Restore backups on real servers with ovn-northd, and compare what the servers report before and after.
+
+The expected rows are selected from the servers, so they do not pass through the code that reads a backup.
+"""
+
+from __future__ import annotations
+
+import random
+import shutil
+import subprocess
+from contextlib import closing, suppress
+
+import pytest
+
+from harness import ClusterSpec, create_cluster, run
+from harness.cluster import Database
+from harness.cluster._restore_scripts import MAX_ARGUMENT_BYTES
+from harness.errors import StepFailed
+from harness.operations._restore_difference import with_comparison
+from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps import RestoreBackup, StageBackup
+from tests.support.kept_rows.servers import call, wait_until
+
+pytestmark = pytest.mark.usefixtures("real_ovsdb")
+NB, SB = Database.NB, Database.SB
+SWITCHES = ("ls0", "ls1", "ls2")
+
+
+class Network:
+    """A lab with three switches, whose ports are bound to a chassis."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.ports = [f"pod{number}" for number in range(12)]
+        self.ctl(NB, " -- ".join(f"ls-add {name}" for name in SWITCHES) + " -- lr-add router -- pg-add group")
+        self.ctl(NB, " -- ".join(f"lsp-add {SWITCHES[n % 3]} {port}" for n, port in enumerate(self.ports)))
+        self.ctl(NB, "--wait=sb sync")
+        self.ctl(SB, "chassis-add node geneve 192.0.2.1" + "".join(f" -- lsp-bind {port} node" for port in self.ports))
+
+    def socket(self, database, node=""):
+        node = node or self.lab.wait(lambda: self.lab.view().leader(database), 600, "a leader")[0]
+        return self.lab.machines.require_machine(node).database_socket_path(database)
+
+    def ctl(self, database, line, *, check=True):
+        command = [f"ovn-{database}ctl", f"--db=unix:{self.socket(database)}", "--no-leader-only", "--timeout=90"]
+        subprocess.run([*command, *line.split()], check=check, capture_output=True)
+
+    def rows(self, database, node=""):
+        """Return every column of every row by table and UUID, except for the times that ovn-northd writes."""
+        socket = self.socket(database, node)
+        tables = sorted(call(socket, "get_schema", database.schema)["tables"])
+        selects = ({"op": "select", "table": table, "where": []} for table in tables)
+        return {
+            (table, row["_uuid"][1]): {
+                name: value for name, value in row.items() if name != "_version" and "_cfg_timestamp" not in name
+            }
+            for table, result in zip(tables, call(socket, "transact", database.schema, *selects), strict=True)
+            for row in result["rows"]
+        }
+
+    def bindings(self):
+        self.ctl(NB, "--wait=sb sync")
+        rows = (row for (table, _), row in self.rows(SB).items() if table == "Port_Binding")
+        return {row["logical_port"]: (row["_uuid"], row["chassis"], row["tunnel_key"]) for row in rows}
+
+    def back_up(self, path, database=NB):
+        """Return the rows of a backup that was taken while no client was writing."""
+        while True:
+            rows = self.rows(database)
+            shutil.copy(self.lab.backup(database, self.lab.view().leader(database)[0]).text, path)
+            if rows == self.rows(database):
+                return rows
+
+    def plan(self, path, **options):
+        self.lab.wait(lambda: not build_plan(_request(path), self.lab.view(), self.lab.files).refusals, 600, "health")
+        return build_plan(with_comparison(_request(path, **options), self.lab), self.lab.view(), self.lab.files)
+
+    def change_randomly(self, rng):
+        """Make one random change, which may be invalid. Return the port that it may have deleted, moved or renamed."""
+        port, other, switch = *rng.sample(self.ports, 2), rng.choice(SWITCHES)
+        n = rng.randrange(1, 4)
+        harmless = (
+            f"lsp-add {switch} new{n}",
+            f"lsp-del new{n}",
+            f"lsp-set-addresses {port} 0a:00:00:00:00:0{n}",
+            f"lsp-set-addresses {port}",
+            f"set Logical_Switch_Port {port} external_ids:k{n}=é'$x{rng.random()} enabled=true",
+            f"clear Logical_Switch_Port {port} external_ids enabled",
+            f"pg-set-ports group {port} {other}",  # These are weak references.
+            f"acl-add {switch} to-lport {n} ip drop",  # An ACL is deleted with its last reference.
+            f"acl-del {switch}",
+            f"create Address_Set name=set{n}",
+            f"destroy Address_Set set{n} -- create Address_Set name=set{n}",  # The name is an index.
+            f"destroy Address_Set set{n}",
+            f"lb-add lb{n} 10.96.0.{n}:80 10.16.0.{n}:80 -- ls-lb-add {switch} lb{n}",
+            f"lb-del lb{n}",
+            f"lr-route-add router 10.{n}.0.0/16 192.0.2.{n}",
+            "lr-route-del router",
+            f"set Logical_Router router name=router external_ids:k={n}",
+            f"set NB_Global . name=name{n} ipsec=true",
+            'set NB_Global . name="" ipsec=false',
+        )
+        if rng.random() < 0.85:
+            self.ctl(NB, rng.choice(harmless), check=False)
+            return None
+        disruptive = (f"lsp-del {port}", f"lsp-del {port} -- lsp-add {switch} {port}")
+        self.ctl(NB, rng.choice(disruptive), check=False)
+        return port
+
+
+def _request(path, **options):
+    return PlanRequest("guarded", "restore", str(path), **options)
+
+
+@pytest.fixture
+def network():
+    with closing(create_cluster("ovsdb", ClusterSpec(members=3, time_scale=0.2))) as lab:
+        yield Network(lab)
+
+
+def _without_port_status(rows):
+    """Remove the column in which ovn-northd reports whether a port is bound."""
+    return {key: {name: value for name, value in row.items() if name != "up"} for key, row in rows.items()}
+
+
+def _assert_members_have(network, expected):
+    for node in network.lab.spec.node_names():
+        with suppress(TimeoutError):  # The assertion shows the difference.
+            wait_until(lambda node=node: _without_port_status(network.rows(NB, node)) == expected, "the restored rows")
+        assert _without_port_status(network.rows(NB, node)) == expected
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("offline", [False, True])
+def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(network, tmp_path, seed, offline):
+    rng, path, touched = random.Random(seed), tmp_path / "nb.backup", set()
+    for _ in range(1 if offline else 4):
+        touched |= {network.change_randomly(rng) for _ in range(20)}
+        bindings = network.bindings()
+        expected = _without_port_status(network.back_up(path))
+        touched |= {network.change_randomly(rng) for _ in range(20)}
+        network.ctl(NB, "--wait=sb sync")
+        assert _without_port_status(network.rows(NB)) != expected
+        plan = network.plan(path, offline=offline)
+        assert any(isinstance(step, StageBackup) for step in plan.steps) == offline
+        run(network.lab, plan)
+        _assert_members_have(network, expected)
+        after = network.bindings()
+        assert after.keys() == bindings.keys()
+        untouched = [port for port in network.ports if port not in touched]
+        assert untouched
+        assert [after[port] for port in untouched] == [bindings[port] for port in untouched]
+        assert all(after[port][1][0] == "uuid" for port in untouched), "the ports must have a chassis"
+
+
+@pytest.mark.parametrize("offline", [False, True])
+def test_restore_of_sb_returns_chassis_and_bindings(network, tmp_path, offline):
+    path, bindings = tmp_path / "sb.backup", network.bindings()
+    network.back_up(path, SB)
+    network.ctl(SB, "chassis-del node")
+    assert network.bindings() != bindings
+    run(network.lab, network.plan(path, offline=offline))
+    assert network.bindings() == bindings
+
+
+def test_restore_sends_transaction_that_exceeds_argument_limit(network, tmp_path):
+    path, value = tmp_path / "nb.backup", "x" * (MAX_ARGUMENT_BYTES // 2)
+    network.ctl(NB, " -- ".join(f"create Address_Set name=set{n} external_ids:k={value}" for n in range(3)))
+    expected = _without_port_status(network.back_up(path))
+    network.ctl(NB, "destroy Address_Set set0 set1 set2")
+    plan = network.plan(path)
+    assert any(isinstance(step, RestoreBackup) for step in plan.steps)
+    run(network.lab, plan)
+    _assert_members_have(network, expected)
+
+
+def test_restore_changes_nothing_if_affected_row_changes_and_succeeds_when_rerun(network, tmp_path, monkeypatch):
+    path, lab = tmp_path / "nb.backup", network.lab
+    network.ctl(NB, "create Address_Set name=lost")
+    expected = _without_port_status(network.back_up(path))
+    network.ctl(NB, "destroy Address_Set lost -- lsp-add ls0 newer")
+    send = lab.restore_rows
+
+    def send_after_other_client(*arguments):
+        network.ctl(NB, "lsp-add ls0 concurrent")
+        return send(*arguments)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(lab, "restore_rows", send_after_other_client)
+        with pytest.raises(StepFailed, match="another client"):
+            run(lab, network.plan(path))
+    names = {row.get("name") for row in network.rows(NB).values()}
+    assert names & {"lost", "newer", "concurrent"} == {"newer", "concurrent"}
+    run(lab, network.plan(path))
+    _assert_members_have(network, expected)

@@ -1,0 +1,104 @@
+"""Tests for the difference between two copies of a database. ovsdb-tool applies and checks each transaction."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from uuid import UUID
+
+import pytest
+
+from harness.cluster._row_difference import TableDifference, compare_rows, read_rows
+from harness.cluster.backup_file import as_standalone
+
+pytestmark = pytest.mark.usefixtures("real_ovsdb")
+
+COLUMNS = {
+    "name": {"type": "string"},
+    "count": {"type": {"key": {"type": "integer"}}},
+    "ratio": {"type": "real"},
+    "flag": {"type": "boolean"},
+    "peer": {"type": "uuid"},
+    "optional": {"type": {"key": "string", "min": 0}},
+    "items": {"type": {"key": "integer", "min": 1, "max": "unlimited"}},
+    "options": {"type": {"key": "string", "value": "string", "min": 0, "max": "unlimited"}},
+    "pair": {"type": {"key": "string", "value": "integer"}},
+    "status": {"type": "string", "ephemeral": True},
+}
+SCHEMA = {"name": "db", "version": "1.0.0", "tables": {"T": {"columns": COLUMNS, "indexes": [["name"]]}}}
+A, B, C = (str(UUID(int=number << 96)) for number in (1, 2, 3))
+FULL_ROW = {
+    "name": 'é"\n😀',
+    "count": 2**62 + 1,
+    "ratio": 0.1,
+    "flag": True,
+    "peer": ["uuid", C],
+    "optional": "",
+    "items": ["set", [1, 2]],
+    "options": ["map", [["a", "b"]]],
+    "pair": ["map", [["a", 1]]],
+}
+
+
+def write(path, *records):
+    path.write_bytes(as_standalone([SCHEMA, *records]))
+    return path
+
+
+def transact(path, transaction):
+    done = subprocess.run(["ovsdb-tool", "transact", path, transaction], capture_output=True, check=True)
+    return json.loads(done.stdout)
+
+
+def select(path):
+    columns = ["_uuid", *FULL_ROW]
+    (result,) = transact(path, json.dumps(["db", {"op": "select", "table": "T", "where": [], "columns": columns}]))
+    return {row["_uuid"][1]: row for row in result["rows"]}
+
+
+@pytest.mark.parametrize(
+    ("current", "backup", "expected"),
+    [
+        ({}, {A: FULL_ROW}, TableDifference(added=1)),
+        ({A: FULL_ROW}, {}, TableDifference(deleted=1)),
+        ({A: {"items": 5}}, {A: FULL_ROW}, TableDifference(changed=1)),
+        ({A: FULL_ROW}, {A: {}}, TableDifference(changed=1)),
+        ({A: {"name": "a"}, B: {"name": "b"}}, {A: {"name": "b"}, B: {"name": "a"}}, TableDifference(changed=2)),
+        ({A: {"name": "a"}, C: {}}, {B: {"name": "a"}, C: {}}, TableDifference(added=1, deleted=1)),
+    ],
+)
+def test_transaction_turns_current_rows_into_backup(tmp_path, current, backup, expected):
+    now, saved = write(tmp_path / "now", {"T": current}), write(tmp_path / "saved", {"T": backup})
+    difference = compare_rows(read_rows(now), read_rows(saved))
+    assert difference.tables == {"T": expected}
+    transact(now, difference.transaction)
+    assert select(now) == select(saved)
+    assert select(now).keys() == backup.keys()
+
+
+def test_rows_are_equal_despite_log_of_diffs_defaults_and_ephemeral_columns(tmp_path):
+    log = write(
+        tmp_path / "log",
+        {"T": {A: {"items": ["set", [3, 1]], "options": ["map", [["a", "1"], ["b", "1"]]]}, B: {"name": "b"}}},
+        {
+            "_is_diff": True,
+            "T": {A: {"items": ["set", [3, 2]], "options": ["map", [["a", "1"], ["b", "2"]]]}, B: None},
+        },
+    )
+    row = {"options": ["map", [["b", "2"]]], "items": ["set", [2, 1]], "name": "", "status": "connected"}
+    assert not compare_rows(read_rows(log), read_rows(write(tmp_path / "dump", {"T": {A: row}}))).tables
+
+
+@pytest.mark.parametrize(
+    ("concurrent_change", "is_rejected"),
+    [({A: {"flag": True}}, True), ({A: None}, True), ({B: {"count": 1}}, True), ({C: {"count": 1}}, False)],
+)
+def test_transaction_fails_only_if_affected_row_has_changed(tmp_path, concurrent_change, is_rejected):
+    rows = {"T": {A: {"name": "changed"}, B: {"name": "deleted"}, C: {"name": "equal"}}}
+    saved = write(tmp_path / "saved", {"T": {A: {"name": "a"}, C: {"name": "equal"}}})
+    difference = compare_rows(read_rows(write(tmp_path / "copy", rows)), read_rows(saved))
+    live = write(tmp_path / "live", rows, {"T": concurrent_change})
+    before = select(live)
+    results = transact(live, difference.transaction)
+    assert any("error" in result for result in results if result) == is_rejected
+    assert (select(live) == before) == is_rejected
