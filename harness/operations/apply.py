@@ -17,6 +17,7 @@ from harness.errors import BadInput, Interrupted, OvnswapError, Refused, Stopped
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
 from harness.operations._evidence import add_evidence
+from harness.operations._restore_difference import with_comparison
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.operations.connection import ClusterRef
@@ -133,6 +134,7 @@ class LockedCluster:
             )
         skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
         has_started = bool(timeout or until or back) or self.has_unfinished_run(request)
+        request = with_comparison(request, executor)
         view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
         self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
         journal.control = control

@@ -122,7 +122,7 @@ def _describe_stopped_change(
     # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
     # files without a helper pod, which ``resume`` creates.
     central = view.workload(CENTRAL)
-    can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
+    can_resume |= record.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE) and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
     is_reversible = can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
     rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if is_reversible else ()

@@ -83,7 +83,7 @@ class Oracle:
             leaves="".join(_addresses(view, self._departing)) if case.wanted.verb != PlanVerb.RECOVER else "",
             comes="".join(_addresses(view, self._joining)),
             gated=is_guarded(case.wanted.procedure),
-            waived=case.wanted.accept_stall,
+            waived=case.wanted.accepts_outage,
             forgiven=frozenset(_addresses(view, (*case.spec.down, *faulty_nodes(case.spec)))),
         )
         self.context.record_initial_state(view)

@@ -14,12 +14,14 @@ from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
+from harness.procedures.steps._restore import FollowUp
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
 from harness.runner.write_probe import ProbeHistory, probe_failure
 from harness.util.quoting import clean
+from harness.util.tagged_text import find_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +98,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         steps = "nothing was changed"
     lines = [f"{run.verdict}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure; {steps}"]
     if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
+        lines += [f"next:    {task.command}" for note in run.plan.notes if (task := find_tag(note, FollowUp))]
         advice = "fewer than 3 members cannot tolerate a failure; add one with: ovnswap plan add NODE"
         lines += [f"next:    {advice if min(map(len, run.end.members.values()), default=3) < 3 else 'ovnswap verify'}"]
     elif run.backend in LAB_BACKENDS:

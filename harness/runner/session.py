@@ -307,7 +307,7 @@ class MonitoredExecutor(ObservedExecutor):
                 if plan.new is not None and plan.verb not in (PlanVerb.REPAIR, PlanVerb.RECOVER)
                 else ""
             )
-            waived = PlanRequest.from_plan(plan).accept_stall
+            waived = PlanRequest.from_plan(plan).accepts_outage
             context = RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived)
         self.monitor = Monitor((*CATALOGUE, *own), context)
         super().__init__(executor, Observer(executor, self.monitor))

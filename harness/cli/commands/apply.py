@@ -26,6 +26,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
+from harness.operations._restore_difference import with_comparison
 from harness.operations.changes import apply_change
 from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
 from harness.operations.replan import replan
@@ -95,6 +96,7 @@ def _apply(
     with closing(RunJournal(journal_path, print_message)) as journal:
         print_message(f"on: {description}; the lab is temporary, so no confirmation is needed")
         with labs.open_lab(source, spec) as executor:
+            request = with_comparison(request, executor)
             try:
                 current_plan = replan(
                     request, plan, executor.view(), executor.files, in_lab=True, pace=parsed_options.pace

@@ -22,6 +22,7 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.operations import connection
+from harness.operations._restore_difference import with_comparison
 from harness.operations.apply import REQUIRED_ROLES
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import inspect_cluster
@@ -92,7 +93,9 @@ def _check(
             view, files = inspect_cluster(executor)
             view = executor.verify_files(view)
             snapshot, uid = ClusterSnapshot(view, connection.describe_cluster(executor)), executor.installation.uid
-            current_plan = _plan_or_stale_error(view, request, plan, inspect := _cached_files(executor, files), uid)
+            current_plan = _plan_or_stale_error(
+                view, with_comparison(request, executor), plan, inspect := _cached_files(executor, files), uid
+            )
             if (
                 isinstance(current_plan, Plan)
                 and not current_plan.refusals

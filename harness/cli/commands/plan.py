@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from harness.cli import suggestions as same_cluster
+from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
 from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
@@ -115,6 +116,12 @@ def _plan(
 
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
+        if source.is_cluster and request.verb == PlanVerb.RESTORE:
+            from harness.operations._restore_difference import with_comparison
+
+            with cluster.open_cluster(source.options) as executor:
+                request = with_comparison(request, executor)
+                return build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
         return build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
     except BadInput as error:
         if not has_tag(error.seen, ProblemKind.NODE_NOT_FOUND):

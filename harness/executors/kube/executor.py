@@ -389,6 +389,20 @@ class KubernetesExecutor(ClusterExecutor):
             via, lambda container: ovsdb_commands.restore(self.api, container, database, path), modifies_cluster=True
         )
 
+    def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
+        """See :class:`harness.executor.BackupRestores`."""
+        return self._run_in_container(
+            via,
+            lambda container: ovsdb_commands.restore_rows(self.api, container, database, transaction),
+            modifies_cluster=True,
+        )
+
+    def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
+        """See :class:`harness.executor.BackupRestores`."""
+        if not self._get_node(node).ready:
+            return Reply(255, f"cannot access the files on {node} because the node is not Ready")
+        return self.directories.stage_backup(node, database, path.read_bytes(), name)
+
     def reset_agents(self) -> Reply:
         """Make each ovn-controller forget the sb log index that it last saw, so that it accepts a rebuilt sb.
 

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster._copy_scripts import CHECK_CONVERSION
+from harness.cluster._restore_scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file
@@ -177,6 +178,13 @@ class NodeDirectories:
         result = self._modify_files(node, operation, why, BOOTSTRAP_SCRIPT, *arguments, timeout=DATABASE_TIMEOUT)
         return Reply(0 if result.ok else result.code or 1, result.text)
 
+    def stage_backup(self, node: str, database: Database, content: bytes, name: str) -> Reply:
+        """Store the backup ``content`` as the clustered file ``name``. Raises the same errors as :meth:`set_aside`."""
+        operation, why = f"copying the backup to {node}", "no database file was changed"
+        arguments = database.file, name, str(len(content))
+        result = self._modify_files(node, operation, why, STAGE, *arguments, timeout=DATABASE_TIMEOUT, stdin=content)
+        return Reply(0 if result.ok else result.code or 1, result.text)
+
     def check_conversion(self, node: str, source: str) -> Reply:
         """Convert the file ``source`` as :meth:`bootstrap_cluster` would, in a helper pod, and discard the result."""
         result = self._read_in_new_pod(node, _CHECK_CONVERSION_SCRIPT, (source,), DATABASE_TIMEOUT)
@@ -186,7 +194,14 @@ class NodeDirectories:
         return f"{self._api.server_now():%Y%m%dT%H%M%SZ}"
 
     def _modify_files(
-        self, node: str, operation: str, reason: str, script: str, *arguments: str, timeout: float = COMMAND_TIMEOUT
+        self,
+        node: str,
+        operation: str,
+        reason: str,
+        script: str,
+        *arguments: str,
+        timeout: float = COMMAND_TIMEOUT,
+        stdin: bytes = b"",
     ) -> ExecResult:
         """Run a script that changes the node's database directory, in a helper pod.
 
@@ -194,7 +209,7 @@ class NodeDirectories:
         explanation in that error.
         """
         self._guard()
-        result = self._run_in_new_pod(node, script, arguments, timeout)
+        result = self._run_in_new_pod(node, script, arguments, timeout, stdin)
         if result.is_outcome_unknown:
             raise Inconclusive(
                 f"{operation}: {result.error}", why=reason, todo="rerun the command, which checks the files first"
@@ -277,7 +292,9 @@ class NodeDirectories:
             finally:
                 del self._reserved[node]
 
-    def _run_in_new_pod(self, node: str, script: str, arguments: Sequence[str], timeout: float) -> ExecResult:
+    def _run_in_new_pod(
+        self, node: str, script: str, arguments: Sequence[str], timeout: float, stdin: bytes = b""
+    ) -> ExecResult:
         """Run ``script`` in the helper pod that :meth:`reserve_pod` keeps on the node, or else in a temporary one."""
         directory = self._installation.directory.rpartition("/")[2]
         command = ["sh", "-c", script, "sh", f"/node/{directory}", *arguments]
@@ -288,16 +305,16 @@ class NodeDirectories:
                 and is_container_running(item, "files")
                 and not item["metadata"].get("deletionTimestamp")
             ):
-                return self._exec(reserved, command, timeout)
+                return self._exec(reserved, command, timeout, stdin)
         with self._helper_pod(node, POD_LIFETIME) as container:
-            return self._exec(container, command, timeout)
+            return self._exec(container, command, timeout, stdin)
 
-    def _exec(self, container: ContainerRef, command: Sequence[str], timeout: float) -> ExecResult:
-        result = pod_exec.run(self._api, container, command, timeout)
+    def _exec(self, container: ContainerRef, command: Sequence[str], timeout: float, stdin: bytes = b"") -> ExecResult:
+        result = pod_exec.run(self._api, container, command, timeout, stdin)
         # Retry once, because the kubelet reports Running shortly before exec works.
         if result.verdict is ExecOutcome.NOT_STARTED:
             time.sleep(2 * RETRY_DELAY)
-            result = pod_exec.run(self._api, container, command, timeout)
+            result = pod_exec.run(self._api, container, command, timeout, stdin)
         return result
 
     @contextmanager

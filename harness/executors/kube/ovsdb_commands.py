@@ -18,6 +18,7 @@ from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
 from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
+from harness.cluster._restore_scripts import TRANSACT
 from harness.cluster._timeouts import extend_timeout
 from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import Inconclusive, OvnswapError
@@ -314,6 +315,20 @@ def restore(api: ApiServerClient, container: ContainerRef, database: Database, p
     if result.is_outcome_unknown:
         why = "the restore is a single transaction, which may or may not have been committed"
         todo = "check the contents of the database, then rerun the command"
+        raise Inconclusive(f"restoring {database} through {container.pod}: {result.error}", why=why, todo=todo)
+    return to_reply(result)
+
+
+def restore_rows(api: ApiServerClient, container: ContainerRef, database: Database, transaction: bytes) -> Reply:
+    """Send the transaction of a restore to the server of ``database``, and return its results as JSON.
+
+    Raises :class:`Inconclusive` if it is unknown whether the transaction was committed.
+    """
+    command = ["sh", "-c", TRANSACT, "sh", f"/var/run/ovn/ovn{database}_db.sock", str(len(transaction))]
+    result = pod_exec.run(api, container, command, BACKUP_TIMEOUT, stdin=transaction)
+    if result.is_outcome_unknown:
+        why = "the restore is a single transaction, which may or may not have been committed"
+        todo = "rerun this command, which shows and applies any remaining difference"
         raise Inconclusive(f"restoring {database} through {container.pod}: {result.error}", why=why, todo=todo)
     return to_reply(result)
 

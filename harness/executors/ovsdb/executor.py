@@ -23,6 +23,7 @@ from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
 from harness.cluster._copy_scripts import CONVERT, LOAD
 from harness.cluster._quorum import QuorumReader
+from harness.cluster._restore_scripts import STAGE, TRANSACT
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
@@ -412,6 +413,18 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
             return Reply(1, f"{path}: {error.strerror or error}")
         return _to_reply(done.returncode, done.stdout, done.stderr)
 
+    def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
+        """See :class:`harness.executor.BackupRestores`."""
+        socket = self.machines.require_machine(via).database_socket_path(database)
+        return _run_with_input(TRANSACT, transaction, str(socket))
+
+    def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
+        """See :class:`harness.executor.BackupRestores`."""
+        directory = str(self.machines.require_machine(node).databases)
+        return self._run_on_machine(
+            node, lambda _: _run_with_input(STAGE, path.read_bytes(), directory, database.file, name)
+        )
+
     def remove_chassis(self, node: str) -> Reply:
         via = next(
             (host for host in self.machines.hosts.values() if host.database_socket_path(Database.SB).exists()), None
@@ -529,6 +542,13 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         if self._directory.exists():
             remaining.append(f"directory {self._directory}")
         return remaining
+
+
+def _run_with_input(script: str, content: bytes, *arguments: str) -> Reply:
+    """Run a script that reads ``content`` from standard input, and takes its length as the last argument."""
+    command = ("sh", "-c", script, "sh", *arguments, str(len(content)))
+    done = subprocess.run(command, input=content, capture_output=True, check=False)
+    return _to_reply(done.returncode, done.stdout, done.stderr)
 
 
 def _to_reply(code: int, out: bytes, error: bytes) -> Reply:

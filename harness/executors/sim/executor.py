@@ -272,6 +272,17 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         server.disconnect_client(done)
         return Reply(1, "the server did not respond" if server.alive else "the server has exited")
 
+    def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
+        """Store a copy of the member's file as ``name``, because the contents of a backup are not simulated."""
+        machine = self._machine(node)
+
+        def copy_file(_: object) -> Reply:
+            if (disk := machine.disks.get(database)) is not None:
+                machine.renamed_files[name] = disk.clone()
+            return Reply(0, "") if name in machine.renamed_files else Reply(1, f"{database.file} not found")
+
+        return self._run_on_machine(node, copy_file)
+
     def convert_file(self, database: Database, node: str) -> Reply:
         return self._machine(node).convert(database)
 

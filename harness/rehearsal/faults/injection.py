@@ -40,7 +40,7 @@ from harness.runner.session import ObservedExecutor, Observer, OperatorDied
 
 EXEC_METHODS = (
     *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
-    "remove_chassis",
+    *("remove_chassis", "restore_rows", "stage_backup"),
 )
 """The executor methods that change the cluster by running a command in a pod or on a node."""
 

@@ -35,6 +35,7 @@ from harness.addons.lab.shell.filesystem import (
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD
+from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
@@ -60,6 +61,11 @@ TIMEOUT_EXIT_CODE = 142
 def _find_probe_column(transaction: str) -> str:
     """Return the map column of NB_Global or SB_Global that ``transaction`` uses, or "" if it uses another column."""
     return next((column for column in (EXTERNAL_IDS.strip(), "options") if f'"{column}"' in transaction), "")
+
+
+def _is_restore(transaction: str) -> bool:
+    """Check whether ``transaction`` is the one with which ovnswap restores the rows of a backup."""
+    return {"op": "comment", "comment": TRANSACTION_COMMENT} in json.loads(transaction)
 
 
 class OvnTools:
@@ -129,7 +135,9 @@ class OvnTools:
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
         column = ""
         with suppress(ValueError, IndexError, TypeError):
-            if args[0] == "transact":
+            if args[0] == "transact" and _is_restore(args[2]):
+                schema = json.loads(args[2])[:1]
+            elif args[0] == "transact":
                 name, operation = json.loads(args[2])
                 is_supported = operation["op"] in ("select", "mutate", "wait")
                 schema = [name] if is_supported and (column := _find_probe_column(args[2])) else []
@@ -169,6 +177,8 @@ class OvnTools:
             values = [entry.partition(" ")[2] for entry in server.rows() or () if entry.startswith(f"{column} ")]
             selected = {"rows": [{column: ["map", json.loads((values or ["[]"])[-1])]}]}
             call.write(json.dumps([selected if operation["op"] == "select" else {"count": 1}]) + "\n")
+        elif args[0] == "transact":
+            call.write("[{}]\n")
         return 0
 
     async def _wait_for_entry(
