@@ -354,30 +354,23 @@ class Process:
             self.paused = False
             self._update_blocked()
 
-    def occupy(self, duration_us: int, blocked_us: int) -> int:
-        """Queue a long operation in the main loop, and return the microseconds until it ends.
+    def occupy(self, duration_us: int) -> int:
+        """Queue work that blocks the main loop, and return the microseconds until it ends.
 
-        Client transactions wait for the whole operation. During its first ``blocked_us``, the server also handles no
-        Raft messages and sends no heartbeats. Control commands are not delayed.
+        The server runs Raft once between two queued pieces of work. Client transactions wait until all work is done.
+        Control commands are not delayed.
         """
         clock = self._clock
         start = max(clock.now, self._busy_until_us)
-        if duration_us:
-            self._busy_until_us = start + duration_us
-            clock.call_at(start, self._set_computing, True)
-            clock.call_at(start + blocked_us, self._set_computing, False)
-            clock.call_at(self._busy_until_us, self._finish_operation, None)
-        return start + duration_us - clock.now
+        self._busy_until_us = start + duration_us
+        clock.call_at(start, self._set_computing, True)
+        clock.call_at(self._busy_until_us, self._set_computing, False)
+        return self._busy_until_us - clock.now
 
     def _set_computing(self, is_computing: bool) -> None:
         if self.alive:
             self._is_computing = is_computing
             self._update_blocked()
-
-    def _finish_operation(self, _: None) -> None:
-        if self._running and not self.blocked:
-            self._network.changes += 1
-            self._apply_effects([])  # Submit the transactions that have waited.
 
     def _update_blocked(self) -> None:
         was_blocked, self.blocked = self.blocked, self.paused or self._is_computing

@@ -25,8 +25,8 @@ class CostProfile:
         download: A leader replies to a client that has no copy of the database, such as a new ovn-northd.
         northd_parse: ovn-northd reads that reply.
         northd_recompute: ovn-northd computes sb again after it has reconnected or taken over. This is per MiB of sb.
-        blocking_share: The fraction of an operation during which the server sends no heartbeats and handles no Raft
-          messages. OVS 3.3 and later run Raft during most of a long operation (lib/cooperative-multitasking.c).
+        blocking_share: The longest fraction of an operation in which the server cannot send heartbeats or handle Raft
+          messages. OVS 3.3 and later run Raft periodically during the rest (lib/cooperative-multitasking.c).
     """
 
     load: float
@@ -44,10 +44,30 @@ class CostProfile:
         return max(self.download, self.send_snapshot) * self.blocking_share * mib
 
 
-BEFORE_OVS_3_3 = CostProfile(0.08, 0.02, 0.07, 0.06, 0.10, 0.075, 0.06, 0.07, 1.0)
-SINCE_OVS_3_3 = CostProfile(0.08, 0.02, 0.07, 0.06, 0.10, 0.085, 0.06, 0.07, 0.4)
+BEFORE_OVS_3_3 = CostProfile(
+    load=0.09,
+    send_snapshot=0.005,
+    install_snapshot=0.08,
+    compaction=0.07,
+    dump=0.09,
+    download=0.09,
+    northd_parse=0.05,
+    northd_recompute=0.08,
+    blocking_share=1.0,
+)
+SINCE_OVS_3_3 = CostProfile(
+    load=0.075,
+    send_snapshot=0.005,
+    install_snapshot=0.075,
+    compaction=0.075,
+    dump=0.10,
+    download=0.095,
+    northd_parse=0.05,
+    northd_recompute=0.04,
+    blocking_share=0.15,
+)
 
-MEMORY_PER_MIB = 24
+MEMORY_PER_MIB = 27
 """The peak memory of an ovn-central container, as a multiple of the total size of its two files."""
 
 

@@ -12,6 +12,9 @@ from harness.cluster.sizes import DatabaseSizes
 
 _US_PER_SECOND = 1_000_000
 
+YIELD_SHARE_OF_TIMER = 1.1 / 3
+"""The fraction of the election timer after which a long operation runs Raft, if it can (``raft_run`` in raft.c)."""
+
 TIMED_SHARE_OF_LOAD = 0.5
 """The fraction of a server's start during which its election timer already runs.
 
@@ -62,5 +65,15 @@ class SizeModel:
         return self._occupy(server, database, self.costs.download)
 
     def _occupy(self, server: Process, database: Database, seconds_per_mib: float) -> float:
-        duration_us = round(seconds_per_mib * self.sizes.of(database) * _US_PER_SECOND)
-        return server.occupy(duration_us, round(duration_us * self.costs.blocking_share)) / _US_PER_SECOND
+        """Queue an operation in the slices between which the server runs Raft, and return the seconds until it ends."""
+        if (state := server.state) is None:
+            return 0.0
+        remaining_us = round(seconds_per_mib * self.sizes.of(database) * _US_PER_SECOND)
+        interval_us = round(state.timer * 1000 * YIELD_SHARE_OF_TIMER)
+        slice_us = max(interval_us, round(remaining_us * self.costs.blocking_share))
+        ends_in_us = 0
+        while remaining_us > 0:
+            ends_in_us = server.occupy(min(slice_us, remaining_us))
+            remaining_us -= slice_us
+            slice_us = interval_us
+        return ends_in_us / _US_PER_SECOND

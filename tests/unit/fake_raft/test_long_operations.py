@@ -10,11 +10,16 @@ from tests.support.fake_raft.cluster import Cluster
 SECOND = 1_000_000
 
 
-@pytest.mark.parametrize(("blocked_us", "is_deposed"), [(4 * SECOND, True), (SECOND // 2, False)])
-def test_busy_leader_is_deposed_only_if_it_misses_heartbeats(blocked_us: int, is_deposed: bool) -> None:
+def occupy_for_four_seconds(cluster: Cluster, slices: int) -> None:
+    for _ in range(slices):
+        cluster.processes[1].occupy(4 * SECOND // slices)
+
+
+@pytest.mark.parametrize(("slices", "is_deposed"), [(1, True), (10, False)])
+def test_busy_leader_is_deposed_only_if_it_misses_heartbeats(slices: int, is_deposed: bool) -> None:
     cluster = Cluster(OVS_3_1).form(3)
     term = cluster.status(1).term
-    cluster.processes[1].occupy(4 * SECOND, blocked_us)
+    occupy_for_four_seconds(cluster, slices)
     cluster.run(8)
     assert (cluster.status(1).term > term) == is_deposed
     assert cluster.write_and_wait(1, "afterwards")
@@ -22,7 +27,7 @@ def test_busy_leader_is_deposed_only_if_it_misses_heartbeats(blocked_us: int, is
 
 def test_busy_leader_delays_its_own_clients_but_not_those_of_followers() -> None:
     cluster = Cluster(OVS_3_1).form(3)
-    cluster.processes[1].occupy(4 * SECOND, 0)
+    occupy_for_four_seconds(cluster, 10)
     local, forwarded = cluster.write(1, "local"), cluster.write(2, "forwarded")
     cluster.run(3.9)
     assert (local, forwarded) == ([], [True])
@@ -32,13 +37,13 @@ def test_busy_leader_delays_its_own_clients_but_not_those_of_followers() -> None
 
 def test_operations_run_one_after_another() -> None:
     process = Cluster(OVS_3_1).form(1).processes[1]
-    assert [process.occupy(SECOND, SECOND), process.occupy(2 * SECOND, SECOND)] == [SECOND, 3 * SECOND]
+    assert [process.occupy(SECOND), process.occupy(2 * SECOND)] == [SECOND, 3 * SECOND]
 
 
 def test_server_stays_blocked_until_both_pause_and_operation_have_ended() -> None:
     cluster = Cluster(OVS_3_1).form(3)
     follower = cluster.processes[3]
-    follower.occupy(SECOND // 2, SECOND // 2)
+    follower.occupy(SECOND // 2)
     cluster.run(0.1)
     follower.pause()
     follower.unpause()
