@@ -86,7 +86,7 @@ class Benchmark:
                 arrivals.add(arrived)
                 yield "nb to sb", float(at), arrived
 
-    def _wait_until_quiet(self) -> None:
+    def wait_until_quiet(self) -> None:
         deadline = time.time() + TIMEOUT
         while time.time() < deadline:
             time.sleep(2.0)
@@ -109,11 +109,11 @@ class Benchmark:
         }
         if name.endswith("-dead"):
             self._stop_follower()
-        self._wait_until_quiet()
+        self.wait_until_quiet()
         terms, started = {db: self._cluster.leader(db)[1] for db in DATABASES}, time.time()
         code, output, usage = operations[name.removesuffix("-dead")]()
         seconds = time.time() - started
-        self._wait_until_quiet()
+        self.wait_until_quiet()
         events = [event for event in causes.collect_events(self._cluster, self._traffic) if event.ended > started]
         pauses = list(self._pauses(started, time.time()))
         reads = [read for _, read in self._cluster.reads if read.started > started]
@@ -163,6 +163,12 @@ def main() -> int:
     parser.add_argument("--checkout", type=Path, default=REPOSITORY, help="the checkout of ovnswap to measure")
     parser.add_argument("--operations", nargs="+", choices=operations, default=operations)
     parser.add_argument("--election-timer", type=int, default=5000, help="the election timer in milliseconds")
+    parser.add_argument(
+        "--northd-probe-interval",
+        type=int,
+        default=180_000,
+        help="OVN_NORTHD_PROBE_INTERVAL in milliseconds. With the default of 5000, long downloads never finish",
+    )
     parser.add_argument("--json", type=Path, help="append the results with all events to this file")
     options = parser.parse_args()
     if options.root is not None:
@@ -172,13 +178,15 @@ def main() -> int:
     sizes = ", ".join(f"{db} {(files / db.file).stat().st_size / 2**20:.0f} MiB" for db in DATABASES)
     print(f"{options.ports} ports, OVS {ovs_release()}, {sizes}", flush=True)
     has_failed = False
-    with start_cluster(files, options.root, options.election_timer) as cluster:
+    with start_cluster(files, options.root, options.northd_probe_interval) as cluster:
         sockets = [str(host.run) for host in cluster.lab.machines.hosts.values()]
         log, traffic = cluster.directory / "client.log", causes.TrafficWatcher(cluster)
         command = [sys.executable, "-I", client.__file__, *sockets]
         with log.open("ab") as output, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output):
             traffic.start()
             benchmark = Benchmark(cluster, options.checkout, log, traffic)
+            benchmark.wait_until_quiet()
+            cluster.set_election_timer(options.election_timer)
             for name in options.operations:
                 result = benchmark.measure(name)
                 has_failed |= result["exit code"] != 0

@@ -23,7 +23,8 @@ _LOGGED_CAUSES = {
     "received leadership transfer": "leadership transfer",
     "timeout expired, starting election": "election timeout",
     "Database compaction took": "compaction",
-    "lock acquired": "takeover",
+    "lock acquired": "reconnect",
+    "IDL reconnected": "reconnect",
     "opened log file": "start",
 }
 
@@ -81,7 +82,7 @@ def _read_log(path: Path, program: str, node: str) -> Iterator[Event]:
             elapsed, user, system = (int(value) / 1000 for value in busy.groups())
             yield Event(at - elapsed, at, "busy", program, node, user + system)
         for text, cause in _LOGGED_CAUSES.items():
-            if text in line:
+            if text in line and "pre-vote" not in line:  # A pre-vote starts no term.
                 yield Event(at, at, cause, program, node)
 
 
@@ -106,12 +107,13 @@ def _explain_busy_program(busy: Event, events: list[Event]) -> str:
     nearby = [event for event in events if _overlaps(event, busy.started - 1.5, busy.ended + 2.5)]
     local = {event.cause for event in nearby if event.node == busy.node and event.program == busy.program}
     if busy.program == "northd":
-        if "takeover" in local:
-            return "ovn-northd takes over"
         if any(event.cause == "download" and event.node == busy.node for event in nearby):
             return "download"
-        has_probe = any(event.cause == "probe" and _overlaps(event, busy.started - 15, busy.ended) for event in events)
-        return "our probe" if has_probe else "ovn-northd recomputes"
+        # ovn-northd may first finish an earlier computation, so the trigger can be one computation in the past.
+        earlier = [event for event in events if _overlaps(event, 2 * busy.started - busy.ended - 2, busy.ended)]
+        if any(event.cause == "reconnect" and event.node == busy.node for event in earlier):
+            return "ovn-northd recomputes after reconnecting"
+        return "our probe" if any(event.cause == "probe" for event in earlier) else "ovn-northd recomputes"
     if "compaction" in local:
         return "compaction"
     if "start" in local:

@@ -21,7 +21,7 @@ from unittest import mock
 
 from harness.addons.lab.nodes.containers import Containers
 from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
-from harness.cluster import Database, Versions, health
+from harness.cluster import Database, Versions
 from harness.cluster.spec import ClusterSpec
 from harness.executors.ovsdb import executor, machine, ovn_central
 
@@ -30,6 +30,9 @@ _READS_DATABASE = re.compile(
 )
 _TIME = ("/usr/bin/time", "-q", "-f", "%M %U %S", "-o")
 TIMEOUT = 900.0
+
+FORMATION_TIMER_MS = 60_000
+"""The election timer while the cluster forms, because all instances of ovn-northd then download sb concurrently."""
 
 
 @dataclass(frozen=True)
@@ -59,8 +62,11 @@ class LargeCluster:
         self._server = server
         self._root = root
 
-    def wait_until_healthy(self) -> None:
-        self.lab.wait(lambda: not health.all_problems(self.lab.view()), TIMEOUT, "a healthy cluster")
+    def set_election_timer(self, milliseconds: int) -> None:
+        for db in Database:
+            command = "cluster/change-election-timer", db.schema, str(milliseconds)
+            if not (reply := self.lab.send_command(db, self.leader(db)[0], *command)).ok:
+                raise SystemExit(reply.text)
 
     def leader(self, database: Database) -> tuple[str, int]:
         """Wait for a leader, and return its node and its term."""
@@ -149,13 +155,14 @@ def _use_large_databases(patches: ExitStack, databases: Path) -> None:
 
 
 @contextmanager
-def start_cluster(databases: Path, root: Path | None, election_timer_ms: int) -> Iterator[LargeCluster]:
+def start_cluster(databases: Path, root: Path | None, northd_probe_ms: int) -> Iterator[LargeCluster]:
     """Start a cluster in real time. ``root`` contains the OVS and OVN programs, unless they are the host's."""
     versions = Versions((1, 30), "v1.13.15", "3.1")
-    spec = ClusterSpec(3, 2, versions, time_scale=1.0, election_timer_ms=election_timer_ms)
+    spec = ClusterSpec(3, 2, versions, time_scale=1.0, election_timer_ms=FORMATION_TIMER_MS)
     with ExitStack() as stack:
         # The servers listen on every address of their node, so each node needs its own network namespace.
         stack.enter_context(mock.patch.object(executor, "LoopbackNetwork", side_effect=SystemExit("run this as root")))
+        stack.enter_context(mock.patch.object(ovn_central, "NORTHD_PROBE_INTERVAL_MS", northd_probe_ms))
         _use_large_databases(stack, databases)
         lab = executor.OvsdbExecutor(spec)
         stack.callback(lab.close)
