@@ -318,6 +318,16 @@ class FileChecks(Protocol):
         """Check that :meth:`Executor.found_cluster` can keep every row of the file."""
 
 
+class ElectionTimers(Protocol):
+    """Methods that an executor needs only if its cluster views contain the sizes of the database files."""
+
+    def set_election_timer(self, database: Database, via: str, milliseconds: int) -> Reply:
+        """Send ``cluster/change-election-timer`` to the server on ``via``, which must be the leader."""
+
+    def save_election_timer(self, database: Database, milliseconds: int | None) -> None:
+        """Store a timer in an annotation of the ovn-central Deployment, or remove the annotation for None."""
+
+
 class FileContents(Protocol):
     """Optional methods of a lab that read the test client's rows from database files."""
 

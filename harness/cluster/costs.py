@@ -9,7 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
+from harness.cluster.view import ClusterView
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +78,11 @@ def cost_profile(ovs: str) -> CostProfile:
     match = re.match(r"v?(\d{1,3})\.(\d{1,3})", ovs)
     is_recent = ovs == "newest" or (match is not None and (int(match[1]), int(match[2])) >= (3, 3))
     return SINCE_OVS_3_3 if is_recent else BEFORE_OVS_3_3
+
+
+def cluster_costs(view: ClusterView) -> CostProfile:
+    """Return the costs of the cluster's OVS release, or of the one that its Kube-OVN release ships."""
+    return cost_profile(view.versions.ovs or ovs_patch_release(view.versions.kube_ovn))
 
 
 def peak_memory_mib(sizes: DatabaseSizes) -> int:

@@ -11,11 +11,14 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from harness.cluster import Workload
+from harness.cluster import DATABASES, Workload
 from harness.cluster.rollout_order import BRAKE
 
 MIN_READY_SECONDS, REPLICAS = "minReadySeconds", "replicas"
 ANNOTATIONS_BY_FIELD = {MIN_READY_SECONDS: "ovnswap/previous-min-ready-seconds", REPLICAS: "ovnswap/previous-replicas"}
+ELECTION_TIMERS = {database: f"election-timer-{database}" for database in DATABASES}
+"""The names under which the election timers are saved. They are settings of the servers, not of the Deployment."""
+ANNOTATIONS_BY_FIELD |= {name: f"ovnswap/previous-{name}" for name in ELECTION_TIMERS.values()}
 _TEMPORARY_VALUES = {MIN_READY_SECONDS: BRAKE, REPLICAS: 0}
 
 

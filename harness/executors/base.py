@@ -451,6 +451,14 @@ class ClusterExecutor(Backend, ABC):
     def move_leadership(self, database: Database, via: str) -> Reply:
         return self.send_command(database, via, "cluster/failure-test", "transfer-leadership")
 
+    def set_election_timer(self, database: Database, via: str, milliseconds: int) -> Reply:
+        return self.send_command(database, via, "cluster/change-election-timer", database.schema, str(milliseconds))
+
+    def save_election_timer(self, database: Database, milliseconds: int | None) -> None:
+        key = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.ELECTION_TIMERS[database]]
+        annotations = {key: None if milliseconds is None else str(milliseconds)}
+        self._patcher.patch_workload("Deployment", CENTRAL, lambda _item: {"metadata": {"annotations": annotations}})
+
     def label_node(self, node: str, key: str, value: str | None) -> None:
         self._patcher.patch_node(node, {"metadata": {"labels": {key: value}}})
 

@@ -11,6 +11,7 @@ MUTATING_METHODS = (
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
     *("restore_rows", "stage_backup"),
+    *("set_election_timer", "save_election_timer"),
 )
 """The names of the executor methods that change the cluster and that the properties can check.
 

@@ -34,6 +34,8 @@ from harness.procedures.planning.validation import check_reserved_label
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
 from harness.report.run_outcome import RunOutcome
+from harness.runner._election_timers import TimerOverride
+from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.write_probe import WriteProbe
 
 if TYPE_CHECKING:
@@ -94,6 +96,13 @@ class LockedCluster:
         if (record := unfinished(self.lock.runs)) is None:
             return False
         return (record.procedure, record.words) == (request.procedure, request.description)
+
+    def restore_election_timers(self) -> None:
+        """Restore the timers that a killed run has left raised. A plan does that itself when it ends."""
+        if not self._settings.dry_run:
+            timers = TimerOverride(ExecutorWrapper(cast(LabExecutor, self.executor)), self._callbacks.on_message)
+            timers.adopt(self.executor.view())
+            timers.restore()
 
     def run_plan(
         self,

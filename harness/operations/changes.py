@@ -117,6 +117,7 @@ def resume_change(
                 outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=record.back)
             except NothingToDo as done:
                 notify(f"nothing to do: {done.seen}")
+                locked.restore_election_timers()
                 mark_done(locked, record)
                 return ChangeResult(ResultKind.NOTHING_TO_DO)
     except DryRunFinished as dry_run:
@@ -198,6 +199,7 @@ def abort_inactive_run(
                         locked, recorded, replace(rollback_request(record, accept_stall), mend=reconcile), notify
                     )
                 elif _is_at_safe_point(locked, recorded):
+                    locked.restore_election_timers()
                     notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
                     return ChangeResult(ResultKind.SAFE_POINT)
                 else:
@@ -210,6 +212,7 @@ def abort_inactive_run(
                     )
             except NothingToDo as done:
                 notify(f"nothing to do: {done.seen}")
+                locked.restore_election_timers()
                 mark_done(locked, record)
                 return ChangeResult(ResultKind.NOTHING_TO_DO)
     except DryRunFinished as dry_run:

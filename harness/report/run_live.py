@@ -56,7 +56,7 @@ class PlainReporter(Reporter):
     def __call__(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only:
             return  # A read-only step cannot cause harm, so reporting its outcome is enough.
-        if progress.kind == "restarted":
+        if progress.kind in ("restarted", "note"):
             for line in f"[{progress.at:6.1f} s] {_indented_log(progress)}".split("\n"):
                 self._print(line)
             return
@@ -122,7 +122,7 @@ class LiveReporter(Reporter):
         self._live.stop()
 
     def __call__(self, progress: Progress) -> None:
-        if progress.kind == "restarted":  # Print above the live area, so that the log stays on the screen.
+        if progress.kind in ("restarted", "note"):  # Print above the live area, so that the text stays on the screen.
             self._live.console.print(_indented_log(progress), markup=False, highlight=False, emoji=False)
             return
         if progress.kind == "started":

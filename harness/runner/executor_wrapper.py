@@ -12,6 +12,7 @@ from harness.cluster.faults import FaultKind
 from harness.executor import (
     BackupRestores,
     Capability,
+    ElectionTimers,
     Executor,
     LabExecutor,
     NodeCommands,
@@ -119,6 +120,8 @@ class ExecutorWrapper:
 
     kick = _intercepted(Executor.kick)
     move_leadership = _intercepted(Executor.move_leadership)
+    set_election_timer = _intercepted(ElectionTimers.set_election_timer)
+    save_election_timer = _intercepted(ElectionTimers.save_election_timer)
     label_node = _intercepted(Executor.label_node)
     annotate_pod = _intercepted(Executor.annotate_pod)
     scale = _intercepted(Executor.scale)

@@ -27,6 +27,7 @@ from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
+from harness.runner._election_timers import TimerOverride
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
@@ -81,10 +82,10 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """An event for observers: ``kind`` is started, waiting, restarted, done, skipped or failed.
+    """An event for observers: ``kind`` is started, waiting, restarted, note, done, skipped or failed.
 
     A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
-    by the last lines of the pod's log.
+    by the last lines of the pod's log. A ``note`` reports a change that is not a step, such as a longer election timer.
     """
 
     kind: str
@@ -147,6 +148,7 @@ class Runner:
         )
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
+        self._timers = TimerOverride(self._executor, self._report_timer)
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -176,6 +178,7 @@ class Runner:
                     self._executor.sleep(self._pace.between)
         except KeyboardInterrupt:
             self._restore_rollout_pause()
+            self._timers.restore()
             last = next((o.step for o in reversed(self._outcomes) if not o.step.read_only), None)
             why = ""  # An empty reason means that the run stopped at a safe point.
             if self._step_in_progress is not None:
@@ -195,7 +198,9 @@ class Runner:
                 with suppress(OvnswapError):
                     for host in sorted(find_members_unknown_to_clients(view := self._executor.view())):
                         transfer_leadership_away(self._executor, view.name_at(host))
+            self._timers.restore()
             raise
+        self._timers.restore()
         ended = self._executor.now()
         self._write_journal("finished", at=ended)
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
@@ -231,6 +236,7 @@ class Runner:
         if number == 1 and self._is_guarded_change:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
             self._initial_pause = pause if (pause := PauseRollout(CENTRAL)).satisfied(view) else None
+            self._timers.adopt(view)
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -241,6 +247,8 @@ class Runner:
         restarts = RestartWatcher(self._executor, view)
         self._watched = number, step, restarts
         try:
+            if self._is_guarded_change and not step.read_only:
+                view = self._timers.raise_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))
         except (WaitTimeout, OvnswapError) as error:
             self._finish(number, step, "failed", started, str(error))
@@ -340,6 +348,11 @@ class Runner:
         for restart in restarts.new_restarts(view):
             self._write_journal("pod-restarted", number=number, seen=restart.heading, log=list(restart.log), at=view.at)
             self._report_progress("restarted", number, step, restart.text)
+
+    def _report_timer(self, text: str) -> None:
+        self._write_journal("election-timer", seen=text, at=self._executor.now())
+        number = min(len(self._outcomes) + 1, len(self._plan.steps))
+        self._report_progress("note", number, self._plan.steps[number - 1], text)
 
     def _blocking_finding_advice(self) -> str:
         """Return the fix for the first blocking finding, as ``ovnswap status`` would, or else the default advice."""

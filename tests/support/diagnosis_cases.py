@@ -443,6 +443,10 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
     "memory-limit-too-low": lambda: with_size(40, memory_limit_mib=500),
     "election-timer-too-short": lambda: with_size(200),
+    "election-timer-overridden": lambda: (
+        healthy(3).put_workload("ovn-central", saved={"election-timer-sb": 2000}).view(),
+        {},
+    ),
     "ovs-release": lambda: release("3.1.4"),
 }
 """For each condition ID, a function that builds a cluster with only that condition."""
@@ -545,6 +549,10 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "VERSION": (lambda: release(kube_ovn=""), ""),
     "memory-limit-too-low": (lambda: with_size(40, memory_limit_mib=4096), ""),
     "election-timer-too-short": (lambda: with_size(40), ""),
+    "election-timer-overridden": (
+        lambda: (healthy(3).put_workload("ovn-central", saved={"minReadySeconds": 5}).view(), {}),
+        "",
+    ),
     "ovs-release": (lambda: release("3.1"), ""),
 }
 """For each condition ID, a similar cluster without that condition, and the expected finding ("" for none)."""

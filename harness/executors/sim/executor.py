@@ -233,8 +233,12 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         process = self._machine(node).server(database)
         if process is None or process.paused:
             return Reply(1, UNREACHABLE_MESSAGE)
-        is_kick = command[0] == "cluster/kick"
-        reply = process.kick(command[2]) if is_kick else process.transfer_leadership()
+        if command[0] == "cluster/kick":
+            reply = process.kick(command[2])
+        elif command[0] == "cluster/change-election-timer":
+            reply = process.change_election_timer(int(command[2]))
+        else:
+            reply = process.transfer_leadership()
         return Reply(reply.code, reply.text)
 
     def backup(self, database: Database, via: str) -> Reply:

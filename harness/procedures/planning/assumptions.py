@@ -146,7 +146,11 @@ def _check_restorable(view: ClusterView, central: Workload) -> Iterator[Check]:
     if central.paused and central.min_ready_seconds != BRAKE:
         seen = f"the rollout of {central.ref} was not paused by ovnswap"
         yield Check(RESTORE, WARN, seen, "the plan resumes it", "pause it again afterwards if you still need that")
-    if central.min_ready_seconds == BRAKE and not central.paused and not central.saved:
+    if (
+        central.min_ready_seconds == BRAKE
+        and not central.paused
+        and saved_fields.MIN_READY_SECONDS not in central.saved
+    ):
         annotation = f"{saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.MIN_READY_SECONDS]}={BRAKE}"
         seen = f"{central.ref} has minReadySeconds {BRAKE}"
         why = "an interrupted run leaves this value, so the plan resets it to 0"

@@ -10,7 +10,9 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader
 from harness.cluster.addresses import host_of
+from harness.cluster.costs import cluster_costs
 from harness.cluster.health import majority
+from harness.cluster.sizes import database_sizes
 from harness.errors import Inconclusive
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import command_lines as lines
@@ -78,8 +80,13 @@ _NORTHD_RECONNECT_TIME = 3.5
 
 
 def _should_move_sb(view: ClusterView, node: str) -> bool:
-    """Return whether ``node`` leads nb, and another leader of sb would make a transfer of nb harmless."""
+    """Return whether ``node`` leads nb, and another leader of sb would make a transfer of nb harmless.
+
+    With a large sb, the attempts cost more than they save, because ovn-northd recomputes sb after each of them.
+    """
     if (leader := view.leader(Database.NB)) is None or leader[0] != node:
+        return False
+    if (sizes := database_sizes(view)) and cluster_costs(view).northd_recompute * sizes.sb > _NORTHD_RECONNECT_TIME:
         return False
     preferred = nb_leader.preferred_sb_leaders(view)
     return bool(preferred) and find_leader_hosts(view).get(Database.SB) not in preferred

@@ -160,3 +160,15 @@ def test_plan_and_rehearsal_use_size_in_cluster_file(tmp_path):
     assert len(digests) == 1
     assert planned[0] == planned[1] < planned[2] / 3
     assert rehearsed[0]["digest"] == rehearsed[1]["digest"] != rehearsed[2]["digest"]
+
+
+def test_advice_restores_overridden_timer():
+    with create_lab(sizes=None) as lab:
+        lab.save_election_timer(Database.SB, 5000)
+        lab.set_election_timer(Database.SB, lab.view().leader(Database.SB)[0], 10_000)
+        lab.sleep(5)
+        (finding,) = (check for check in diagnosis.findings(lab.view()) if check.id == "election-timer-overridden")
+        run_commands(lab, finding.commands)
+        lab.sleep(5)
+        assert lab.view().election_timer_ms == 5000
+        assert finding.id not in [check.id for check in diagnosis.findings(lab.view())]

@@ -96,10 +96,11 @@ class Operators:
         elif tuple(command[:2]) == ("ovsdb-client", "query"):
             reply = Reply(1, "simulated servers have no tables")
         elif command[3:4] == ["status"] and not api.takes and (pod := self.lab.kube.pods.get(place.pod)) is not None:
-            reply = self.lab.status_text(
-                next(database for database in Database if database.schema in command), pod.node
-            )
+            database = next(database for database in Database if database.schema in command)
+            reply = self.lab.status_text(database, pod.node)
             reply = Reply(0, f"{reply.text}\nstatus: ok\n") if reply.ok and "\nstatus: " not in reply.text else reply
+            if reply.ok and (sizes := self.lab.spec.sizes) is not None:
+                reply = Reply(0, f"{reply.text.rstrip()}\nsize: {sizes.of(database) << 20}\n")
         else:
             return LabJob(api, place, command, *rest)
         result = ExecResult(ExecOutcome.DONE if reply.ok else ExecOutcome.NONZERO, reply.code, reply.text.encode(), b"")

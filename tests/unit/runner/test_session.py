@@ -10,7 +10,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import BackupRestores, Executor, LabExecutor, NodeCommands
+from harness.executor import BackupRestores, ElectionTimers, Executor, LabExecutor, NodeCommands
 from harness.executors import create
 from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
@@ -39,6 +39,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         *names[names.index("kick") : names.index("wait")],
         *methods(NodeCommands),
         *methods(BackupRestores),
+        *methods(ElectionTimers),
     } - HARMLESS
     intercepted: list[str] = []
 

@@ -78,6 +78,7 @@ CATALOGUE: tuple[Condition, ...] = (
         of_plans.detect_unsafe_release,
         size.detect_low_memory_limit,
         size.detect_short_election_timer,
+        size.detect_overridden_election_timer,
         installation.detect_known_ovs_bugs,
     ),
 )

@@ -6,22 +6,15 @@ import json
 import math
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._bundled_ovs import ovs_patch_release
-from harness.cluster.costs import cost_profile, peak_memory_mib
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, saved_fields
+from harness.cluster.costs import peak_memory_mib
+from harness.cluster.election_timer import expected_pause, next_timer_ms, saved_timer_ms, suggested_timer_ms
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, database_sizes
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.steps import command_lines
 
-TIMER_MARGIN = 2.0
-"""The suggested election timer, as a multiple of the expected pause.
-
-A pause can start a third of the timer after the last heartbeat. The rest of the margin is for slower machines.
-"""
-MAX_TIMER_MS = 600_000
-"""The longest election timer that ovsdb-server accepts (ovsdb/raft.c)."""
 MEMORY_MARGIN = 1.5
 """The suggested memory limit, as a multiple of the expected peak."""
 
@@ -31,29 +24,47 @@ def detect_short_election_timer(view: ClusterView, files: Files) -> Iterator[Che
     """Warn if a leader is expected to send no heartbeats for longer than its database's election timer."""
     if (sizes := database_sizes(view)) is None:
         return
-    costs = cost_profile(view.versions.ovs or ovs_patch_release(view.versions.kube_ovn))
     for database in DATABASES:
-        leader, pause = view.leader(database), costs.longest_block(sizes.of(database))
-        if leader is None or pause * 1000 <= leader[1].election_timer:
+        leader, target_ms = view.leader(database), suggested_timer_ms(view, database)
+        if leader is None or target_ms is None:
             continue
-        node, timer_ms = leader[0], leader[1].election_timer
-        target_ms = min(math.ceil(pause * TIMER_MARGIN) * 1000, MAX_TIMER_MS)
+        node, timer_ms, pause = leader[0], leader[1].election_timer, expected_pause(view, database)
         yield Observation(
             f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to pause for "
             f"{pause:.1f} s, but the election timer is {timer_ms / 1000:g} s",
             "each restarted pod downloads the database from the leader, which then misses its heartbeats; the "
-            "resulting elections stall writes",
+            "resulting elections stall writes; ovnswap apply raises the timer during its run, but exports do not",
             f"raise the timer to {target_ms / 1000:g} s; a failed leader is then replaced only after that time",
-            commands=tuple(_raise_timer(view, database, node, timer_ms, target_ms)),
+            commands=tuple(_set_timer(view, database, node, timer_ms, target_ms)),
             evidence=(f"the size of {database.file}, and the status of {database} on {node}",),
             databases=(database.value,),
         )
 
 
-def _raise_timer(view: ClusterView, database: Database, leader: str, timer_ms: int, target_ms: int) -> Iterator[str]:
-    """Yield the commands that raise the election timer. ovsdb-server lets each command at most double it."""
-    while 0 < timer_ms < target_ms:
-        timer_ms = min(2 * timer_ms, target_ms)
+@condition("election-timer-overridden", blocks_plans=False)
+def detect_overridden_election_timer(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if a run has raised an election timer and has not restored it yet."""
+    for database in DATABASES:
+        leader, saved_ms = view.leader(database), saved_timer_ms(view, database)
+        if leader is None or saved_ms is None:
+            continue
+        node, timer_ms = leader[0], leader[1].election_timer
+        annotation = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.ELECTION_TIMERS[database]]
+        kubectl = f"kubectl annotate deployment/{CENTRAL} {advice_commands.kubectl_with_namespace(view)}"
+        yield Observation(
+            f"a run has changed the election timer of {database} from {saved_ms / 1000:g} s to {timer_ms / 1000:g} s",
+            "a failed leader is replaced later until the timer is restored",
+            "ovnswap restores the timer when the run ends, or after resume or abort; otherwise restore it manually",
+            commands=(*_set_timer(view, database, node, timer_ms, saved_ms), f"{kubectl} {annotation}-"),
+            evidence=(f"the annotation {annotation} of {CENTRAL}",),
+            databases=(database.value,),
+        )
+
+
+def _set_timer(view: ClusterView, database: Database, leader: str, timer_ms: int, target_ms: int) -> Iterator[str]:
+    """Yield the commands that change the election timer from ``timer_ms`` to ``target_ms``."""
+    while timer_ms not in (0, target_ms):
+        timer_ms = next_timer_ms(timer_ms, target_ms)
         command = f"ovn-appctl -t {database.control} cluster/change-election-timer {database.schema} {timer_ms}"
         yield advice_commands.in_pod(view, leader, command)
 
