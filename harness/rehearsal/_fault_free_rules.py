@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import is_python_procedure
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -9,9 +10,13 @@ from harness.runner.runner import MEMBERSHIP_VERBS
 
 
 def has_unaccepted_stall(summary: RunSummary) -> bool:
-    """Return whether a membership change exceeded the gate's limit on write stalls without ``--accept-stall``."""
-    request = summary.case.wanted
-    return summary.stall_explanation is not None and request.verb in MEMBERSHIP_VERBS and not request.accept_stall
+    """Return whether a fault-free run exceeded the limit on write stalls in a step that does not accept a stall.
+
+    The limit does not apply to a recovery, or to the repair of a cluster that may not accept writes at the start.
+    """
+    case = summary.case
+    repairs_healthy_cluster = case.wanted.verb == PlanVerb.REPAIR and not (case.spec.down or faulty_nodes(case.spec))
+    return summary.stall_explanation is not None and (case.wanted.verb in MEMBERSHIP_VERBS or repairs_healthy_cluster)
 
 
 def is_unacceptable_refusal(summary: RunSummary) -> bool:

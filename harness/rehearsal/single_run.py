@@ -29,6 +29,7 @@ from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal._old_files import faulty_nodes
+from harness.rehearsal._waiver import StallWaiver
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal
@@ -45,7 +46,7 @@ from harness.rehearsal.verdict import (
     Verdict,
     departing_and_joining_nodes,
 )
-from harness.runner import Pace
+from harness.runner import Pace, Progress
 from harness.runner._explain.failure import FailureExplainer
 from harness.runner._explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
@@ -212,6 +213,7 @@ class RehearsalRun:
         self._oracle = Oracle(case, lab)
         observer = self._oracle.observer
         observer.trace = self._trace = RunTrace(lab.now())
+        self._waiver = StallWaiver(observer, is_accepted=case.wanted.accept_stall)
         self._timeline = Timeline(observer, recorder)
         self._injector = FaultInjector(lab, observer, self._timeline, case, reached)
         self._request = case.wanted
@@ -268,8 +270,10 @@ class RehearsalRun:
     def _attempt(self) -> None:
         """Create the plan, run it once and record the outcome."""
         if self._export_operator is not None:
+            if self._request.accept_stall and not self._outcomes:
+                self._waiver.start_attempt(self._plan().steps)
             session = ObservedExecutor(self._injector, self._oracle.observer)
-            attempt = self._export_operator.attempt(session, self._injector.watch, self._case.pace)
+            attempt = self._export_operator.attempt(session, self._watch, self._case.pace)
             self._record_outcome(attempt.outcome, attempt.reason, session.acts)
             return
         try:
@@ -282,10 +286,15 @@ class RehearsalRun:
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
-        attempt = session.attempt(plan, watch=self._injector.watch, pace=Pace(self._case.pace))
+        self._waiver.start_attempt(plan.steps)
+        attempt = session.attempt(plan, watch=self._watch, pace=Pace(self._case.pace))
         if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
             raise KeyboardInterrupt from None
         self._record_outcome(attempt.outcome, attempt.reason, session.acts)
+
+    def _watch(self, progress: Progress) -> None:
+        self._waiver.watch(progress)
+        self._injector.watch(progress)
 
     def _plan(self) -> Plan:
         view = self._lab.view()
@@ -440,7 +449,8 @@ class RehearsalRun:
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
         undelayed = self._history.without_backoff()
         stall = max(undelayed.longest_stall(database) for database in Database)
-        has_long_stall = verdict is Verdict.DONE and not self._case.hits and stall > MAX_STALL_SECONDS
+        is_over_limit = self._waiver.measure_unwaived_stall(undelayed) > MAX_STALL_SECONDS
+        has_long_stall = verdict is Verdict.DONE and not self._case.hits and is_over_limit
         return RunSummary(
             case=self._case,
             verdict=verdict,
