@@ -24,6 +24,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
 from harness.rehearsal._exposure import Exposure, measure_exposure
+from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
@@ -395,6 +396,10 @@ def _check_baseline(case: Case) -> None:
     if summary.verdict is not single_run.Verdict.DONE:
         seen = f"{case.wanted.procedure} failed without any injected fault, so no faults were tried"
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
+    if summary.stall_explanation is not None and has_unaccepted_stall(summary):
+        seen = f"{case.wanted.procedure} exceeded the limit on write stalls without a fault, so no faults were tried"
+        todo = "rerun with --no-faults instead of the fault options to see the cause, and fix the procedure"
+        raise BaselineFailed(seen, why=f"L2: {summary.stall_explanation.problem}", todo=todo)
 
 
 def check_targets(saved_plan: Plan, view: ClusterView) -> None:

@@ -56,6 +56,7 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
+from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
@@ -534,9 +535,10 @@ def _run_once(
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
     if summary.stall_explanation is not None and has_unaccepted_stall(summary):
-        print_message("note: the run passed, but its write stall would fail the gate (L2)")
+        print_message(f"the run failed: writes stopped for more than {MAX_STALL_SECONDS:.0f} s without a fault (L2)")
         for line in summary.stall_explanation.lines():
             print_message(line)
+        context.exit(ExitCode.FAILED)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     if is_unacceptable_refusal(summary):
