@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from itertools import takewhile
 
 from harness.addons.runbooks.command_table import PLUGIN_RESTORE, UNKNOWN_HOST
 from harness.addons.runbooks.error_tags import RunbookProblem
@@ -349,8 +350,19 @@ def check_no_fixed_sleep(context: LintContext) -> LintProblems:
 
 
 def check_backup_present(context: LintContext) -> LintProblems:
-    if not any(context.find_steps(steps.Backup)):
-        yield context.book.line, "nb and sb are not backed up"
+    """Check that both databases are backed up before the first step that changes the cluster."""
+    first_steps = takewhile(lambda step: step.read_only, context.steps)
+    saved = {step.database for step in first_steps if isinstance(step, steps.Backup)}
+    if problem := describe_missing_backups(saved):
+        yield context.book.line, problem
+
+
+def describe_missing_backups(saved: Collection[Database]) -> str:
+    """Name the databases that are not in ``saved``, or return "" if there are none."""
+    missing = [database.value for database in DATABASES if database not in saved]
+    if not missing:
+        return ""
+    return f"{' and '.join(missing)} {'are' if missing[1:] else 'is'} not backed up before the first change"
 
 
 def check_node_ips_order(context: LintContext) -> LintProblems:

@@ -27,6 +27,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.steps import Scale, SetEnv, UpgradeChart
 
+NO_BACKUP = "NO-BACKUP"
 RULES: tuple[Rule, ...] = (
     build_rule("ONE-DATABASE", checks.check_both_databases_kicked, hazards=(1,)),
     build_rule("NO-KICK", checks.check_kick_present, hazards=(2,)),
@@ -56,7 +57,7 @@ RULES: tuple[Rule, ...] = (
     build_rule(
         "SLEEP", checks.check_no_fixed_sleep, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR), hazards=(14, 37)
     ),
-    build_rule("NO-BACKUP", checks.check_backup_present, level=NOTE, verbs=(*MEMBERSHIP_VERBS, REPAIR)),
+    build_rule(NO_BACKUP, checks.check_backup_present, level=WARNING, verbs=(*MEMBERSHIP_VERBS, REPAIR)),
     build_rule("SAVED-FOR-WINDOWS", checks.check_script_encoding, verbs=(*MEMBERSHIP_VERBS, REPAIR, RECOVERY)),
     build_rule("LABEL-RETURNS", checks.check_label_not_reserved),
     build_rule("MEMBERS-AT-ONCE", checks.check_members_restart_gradually, verbs=(*MEMBERSHIP_VERBS, REPAIR)),

@@ -279,7 +279,7 @@ def test_repair_is_not_linted_as_removal() -> None:
     assert (parsed.verb, parsed.unclear, {finding.rule for finding in lint(parsed, view)}) == (
         "repair",
         (),
-        BASELINE_RULES,
+        {*BASELINE_RULES, "NO-BACKUP"},  # The runbook backs up only nb.
     )
     mistakes = [
         ("HEADER-LEFT", REPAIR.replace(" /etc/origin/ovn/ovnnb_db.hdr", ""), 7),
