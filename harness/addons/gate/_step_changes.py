@@ -5,6 +5,7 @@ which may not be true of a baseline. The guarded plan for the same operation the
 
 - An edit that brings the procedure closer to the reference is not reported.
 - An edit that drops or reorders steps of the reference is always reported.
+- A changed argument is reported unless it cannot harm the databases, such as a longer wait.
 - Any other edit is reported unless it is part of a fix. A fix resolves a lint finding of the baseline, or replaces the
   baseline's steps with steps of the reference.
 """
@@ -14,12 +15,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
+from itertools import takewhile
 
+from harness.addons.gate._approvals import APPROVALS_FILE, ComparisonFinding
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject, plan_to_runbook
 from harness.addons.runbooks.lint import ERROR, NOTE, LintFinding, lint
 from harness.addons.runbooks.lint._step_edits import (
+    CHANGED,
     FALLBACK_RULE,
     MISSING,
     MOVED,
@@ -30,6 +34,7 @@ from harness.addons.runbooks.lint._step_edits import (
 )
 from harness.addons.runbooks.lint.base import MEMBERSHIP_VERBS, LintContext
 from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
+from harness.addons.runbooks.lint.rules import NO_BACKUP
 from harness.addons.runbooks.reader import Runbook
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.request import build_plan, build_reference_plan
@@ -37,8 +42,8 @@ from harness.procedures.steps import Backup, RestartRollout, RolloutStatus, SetE
 from harness.rehearsal.lab_setup import open_lab
 
 _RULES_BY_ID = {rule.id: rule for rule in PLAN_RULES}
-_FIX = "restore the baseline's steps. If the change is intended, review it and run the gate without --against"
-_MARKERS = {MISSING: "-", NEW: "+", MOVED: "~"}
+_FIX = f"restore the baseline's steps, or approve the change in {APPROVALS_FILE} if it is intended"
+_MARKERS = {MISSING: "-", NEW: "+", MOVED: "~", CHANGED: "*"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +51,11 @@ class StepChanges:
     """The difference between the steps of a procedure and those of its baseline.
 
     Attributes:
-        lines: One line for each missing (``-``), new (``+``) or moved (``~``) step, including harmless edits.
+        lines: One line for each missing (``-``), new (``+``), moved (``~``) or changed (``*``) step, including
+            harmless edits.
         findings: The lint findings for the edits that may make the procedure less safe.
-        changed_steps: The 1-based numbers of the procedure's new and moved steps. A missing step is represented by the
-            step that follows the gap, or else by the last step.
+        changed_steps: The 1-based numbers of the procedure's new, moved and changed steps. A missing step is
+            represented by the step that follows the gap, or else by the last step.
     """
 
     lines: tuple[str, ...] = ()
@@ -101,8 +107,9 @@ def _normalize(step: Step) -> Step:
 
 
 def _count_problems(runbook: Runbook, context: LintContext) -> Counter[str]:
-    """Count the lint errors and warnings of ``runbook`` by rule."""
-    return Counter(finding.rule for finding in lint(runbook, context.view) if finding.level != NOTE)
+    """Count the lint errors and warnings of ``runbook`` by rule. Omit NO-BACKUP, whose fix needs no other edits."""
+    findings = lint(runbook, context.view)
+    return Counter(finding.rule for finding in findings if finding.level != NOTE and finding.rule != NO_BACKUP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +126,14 @@ class _Comparison:
         """Return whether ``edit`` may make the procedure less safe. The module's docstring has the criteria."""
         if edit.kind == NEW:
             return self._find_in_reference(edit.index) is None and not self.resolves_finding
+        if edit.kind == CHANGED:
+            is_fixed = self.resolves_finding and edit.previous not in self.reference
+            return self._find_in_reference(edit.index) is None and not is_fixed
         if edit.kind == MISSING:
             is_needed = self.steps.count(edit.step) < self.reference.count(edit.step)
-            return is_needed or isinstance(edit.step, Backup) or not self._is_fix()
+            if isinstance(edit.step, Backup):  # One backup before the first change is enough.
+                return edit.step not in takewhile(lambda step: step.read_only, self.steps)
+            return is_needed or not self._is_fix()
         return any(self._is_swap_reported(edit.index, other) for other in edit.crossed)
 
     def _is_swap_reported(self, index: int, other_index: int) -> bool:
@@ -148,14 +160,16 @@ def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
     written = context.book.steps
     line = written[edit.index].line if edit.index < len(written) else context.last_line
     finding = rule.finding(context.book.name, line, edit.describe("the baseline"))
-    # Backups are optional in general. However, no run can detect that a change has lost one, so it is an error here.
+    # A missing backup is only a warning in general. No run can detect that a change has lost one, so it is an error.
     level = ERROR if isinstance(edit.step, Backup) else finding.level
-    return replace(finding, level=level, fix=_FIX)
+    return ComparisonFinding(**asdict(replace(finding, level=level, fix=_FIX)))
 
 
 def _format_edit(edit: StepEdit) -> str:
     if edit.original_index is None:
         position = f"step {edit.index + 1}"
+    elif edit.kind == CHANGED:
+        position = f"step {edit.index + 1} ({edit.describe_arguments()})"
     elif edit.kind == MISSING:
         position = f"baseline step {edit.original_index + 1}"
     else:

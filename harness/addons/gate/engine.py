@@ -49,6 +49,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
+from harness.rehearsal._waiver import find_waived_steps
 from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.receipt import ALL, INTERRUPTED
@@ -157,8 +158,17 @@ def _gate_plan(
         skipped_variants=tuple(skipped),
         failures=failures,
         exposures=find_exposures(runs.all_runs),
+        waived_steps=_find_waived_steps(subject, applicable),
         long_stall_explanation=_explain_long_stall(subject, runs.all_runs),
     )
+
+
+def _find_waived_steps(subject: Subject, variants: Sequence[ClusterVariant]) -> tuple[int, ...]:
+    """Return the steps in which the runs may lose quorum, on the first cluster that has such steps."""
+    for variant in variants:
+        if subject.case(variant).wanted.accept_stall and (numbers := find_waived_steps(subject.plan(variant)[0].steps)):
+            return numbers
+    return ()
 
 
 def _explain_long_stall(subject: Subject, runs: Sequence[StageRun]) -> Explanation | None:
@@ -379,6 +389,7 @@ class StageRunner:
             findings=(),
             variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
             tested_variant_count=len({shape for _, shape, _ in runs}),
+            tested_releases=tuple(dict.fromkeys(shape.versions.kube_ovn for _, shape, _ in runs)),
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
             failures=tuple(group_failures(counted)),

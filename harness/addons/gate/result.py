@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
@@ -15,6 +15,7 @@ from harness.cluster._explanation import Explanation
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
+from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -110,7 +111,8 @@ class GateMetrics:
     """The metrics used to compare two procedures.
 
     Durations are the maximum over the fault-free runs on each cluster, in simulated seconds. ``pass_percent`` is the
-    percentage of runs that passed, excluding exempt runs and runs whose fault had no effect.
+    percentage of runs that passed, excluding exempt runs and runs whose fault had no effect. ``stall_seconds`` is the
+    whole write stall, and ``limited_stall_seconds`` is the part to which the limit applies.
     """
 
     stall_seconds: Mapping[str, float]
@@ -118,6 +120,7 @@ class GateMetrics:
     quorum_loss_seconds: Mapping[str, float]
     pass_percent: float
     lowest_tolerance: int
+    limited_stall_seconds: Mapping[str, float] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -175,6 +178,30 @@ class GateResult:
     """The explanation of the stall that ``long_stall_description`` describes."""
     unexecuted_export: str = ""
     """The reason why only the steps of an export were tested instead of its text, or ""."""
+    tested_releases: tuple[str, ...] = ()
+    """The Kube-OVN releases that had at least one run."""
+    waived_steps: tuple[int, ...] = ()
+    """The numbers of the steps that may lose quorum, on the first cluster that has such steps."""
+    approval_digest: str = ""
+    """The digest that approves the difference from the baseline, or "" if an approval cannot change the verdict."""
+    approval: str = ""
+    """The location and the reason of the approval that was applied, or ""."""
+    approved_regressions: tuple[str, ...] = ()
+
+    @property
+    def has_unaccepted_waiver(self) -> bool:
+        """Whether the file allows a quorum loss that the gate's command line does not allow."""
+        return bool(self.waived_steps) and not self.subject.accept_stall
+
+    @property
+    def waiver_description(self) -> str:
+        """The steps that may lose quorum and whether that was accepted, or "" if there are no such steps."""
+        if not self.waived_steps:
+            return ""
+        steps = f"step{'s' * (len(self.waived_steps) > 1)} {', '.join(map(str, self.waived_steps))}"
+        if self.has_unaccepted_waiver:
+            return f"the file allows quorum loss in {steps}, but the gate was run without --accept-stall"
+        return f"--accept-stall waives quorum loss and write stalls (P1, P2, L2) in {steps}"
 
     @property
     def coverage_level(self) -> str:
@@ -209,7 +236,13 @@ class GateResult:
 
     @property
     def verdict(self) -> str:
-        if self.errors or self.failures or self.regressions or self.long_stall_description:
+        if (
+            self.errors
+            or self.failures
+            or self.regressions
+            or self.long_stall_description
+            or self.has_unaccepted_waiver
+        ):
             return FAILED
         return INCONCLUSIVE if self.inconclusive_reason else PASSED
 
@@ -261,6 +294,8 @@ class GateResult:
             for failure in self.failures
         ]
         messages += [*([self.long_stall_description] if self.long_stall_description else []), *self.regressions]
+        if self.has_unaccepted_waiver:
+            messages.append(self.waiver_description)
         rules = list(dict.fromkeys(finding.rule for finding in self.errors))
         if rules:
             messages.append(f"lint: {', '.join(rules)}")
@@ -321,9 +356,8 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
 
 def find_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterVariant, RunSummary] | None:
     """Return the fault-free run with the longest write stall and its cluster, or None if it is within the limit."""
-    fault_free = [(shape, s) for _, shape, s in runs if not (s.case.hits or s.recovers or is_failed_run(s, shape))]
-    longest = max(fault_free, key=lambda pair: pair[1].stall_without_backoff, default=None)
-    return longest if longest is not None and longest[1].stall_without_backoff > MAX_STALL_SECONDS else None
+    stalled = [(shape, summary) for _, shape, summary in runs if has_unaccepted_stall(summary)]
+    return max(stalled, key=lambda pair: pair[1].stall_without_backoff, default=None)
 
 
 def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
@@ -331,10 +365,12 @@ def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) 
     if (longest := find_long_stall(runs)) is None:
         return ""
     shape, seconds = longest[0], longest[1].stall_without_backoff
+    whole = max(longest[1].stalls)
+    backoff = f", and for {whole:.0f} s including ovn-northd's back-off" if round(whole) > round(seconds) else ""
     delays = " with random delays" if longest[1].case.source != ScheduleSource() else ""
     return (
         f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
-        f"{MAX_STALL_SECONDS:.0f} s) on {shape.description}"
+        f"{MAX_STALL_SECONDS:.0f} s){backoff} on {shape.description}"
     )
 
 
@@ -344,12 +380,15 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
     effective = [(summary, shape) for _, shape, summary in runs if summary.verdict is not Verdict.VOID]
     passed = sum(not is_failed_run(*pair) for pair in effective)
     stall: dict[str, float] = {}
+    limited_stall: dict[str, float] = {}
     at_zero: dict[str, float] = {}
     without_quorum: dict[str, float] = {}
     for shape, summary in fault_free:
         key = str(shape)
-        stall[key] = max(stall.get(key, 0.0), summary.stall_without_backoff)
+        stall[key] = max(stall.get(key, 0.0), *summary.stalls)
+        limited_stall[key] = max(limited_stall.get(key, 0.0), summary.stall_without_backoff)
         at_zero[key] = max(at_zero.get(key, 0.0), summary.at_zero)
         without_quorum[key] = max(without_quorum.get(key, 0.0), summary.without)
     lowest = min((summary.lowest for _, summary in fault_free), default=0)
-    return GateMetrics(stall, at_zero, without_quorum, 100.0 * passed / len(effective) if effective else 100.0, lowest)
+    pass_percent = 100.0 * passed / len(effective) if effective else 100.0
+    return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall)

@@ -97,6 +97,8 @@ class Subject:
     runs_export: bool = False
     """Whether the file is an export whose text is executed, instead of its steps."""
     _plan_cache: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)
+    accept_stall: bool = False
+    """Whether the gate's command line allows a temporary quorum loss. The gated file cannot allow it."""
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
@@ -230,7 +232,7 @@ class Subject:
         """
         if self.procedure:
             spare = _find_spare_node(view) if self.verb == PlanVerb.REPLACE else ""
-            return PlanRequest(self.procedure, self.verb, node, spare, function=self.function)
+            return PlanRequest(self.procedure, self.verb, node, spare, self.accept_stall, function=self.function)
         saved = self.saved_plan or runbook.read_saved_plan(self.data, self.file)
         if saved is None:
             return PlanRequest.from_fixed_plan(self.read(view, node).simulated_plan())

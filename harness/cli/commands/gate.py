@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import product
@@ -16,6 +16,7 @@ import click
 from harness.addons.cmdline._version_changes import find_requested_releases
 from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
+from harness.addons.gate._approvals import APPROVALS_FILE, apply_approvals, parse_approvals
 from harness.addons.gate._baseline import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate._baseline_error import UnusableBaseline
 from harness.addons.gate._not_simulated import select_starting_releases
@@ -133,6 +134,7 @@ class GateOptions(OptionGroup):
     profiles: tuple[Versions, ...] = ()
     """The combinations of releases to test."""
     share_budget: bool = False
+    accept_stall: bool = False
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -158,7 +160,8 @@ class GateOptions(OptionGroup):
     "--against",
     "base",
     metavar="BASE",
-    help="Compare the steps and the runs with this runbook or procedure, and fail if the result is worse.",
+    help="Compare the steps and the runs with this runbook or procedure, and fail if the result is worse. "
+    f"To accept an intended difference, add the digest that the gate prints to ./{APPROVALS_FILE}.",
 )
 @click.option(
     "--node", default="", metavar="NAME", help="The target node, for a runbook written for a specific cluster."
@@ -251,6 +254,12 @@ class GateOptions(OptionGroup):
     metavar="NAME@CHANGE|none",
     help="With --controller: inject only this fault. Copy its name from a report.",
 )
+@click.option(
+    "--accept-stall",
+    is_flag=True,
+    help="Allow a plan or procedure to lose quorum temporarily while it restarts members. "
+    "A plan that was saved with this option fails the gate without it.",
+)
 @click.option("--strict", is_flag=True, help="Treat lint warnings as errors.")
 @click.option(
     "--sandbox",
@@ -335,25 +344,13 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if options.as_is:
         context.exit(_run_as_is(subjects, options))
     make_directory(options.report, _REPORT_FILES)
-    directory = options.corpus or corpus_stage.find_default_corpus()
-    settings = GateSettings(
-        # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
-        budget=options.budget_seconds(
-            DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET
-        ),
-        runs=options.runs,
-        jobs=options.jobs or os.cpu_count() or 1,
-        profiles=profiles,
-        corpus=corpus_stage.load_corpus(directory) if directory is not None else (),
-        max_real_replays=options.replays,
-        time_scale=options.time_scale,
-        strict=options.strict,
-        min_coverage=options.at_least,
-    )
+    settings = _build_settings(options)
     if (user_cluster := _lab_from_cluster_files(options)) is not None:
         settings = replace(settings, profiles=(user_cluster.versions,))
     if options.mutants:
         context.exit(run_mutation_tests(subjects, options, settings))
+    # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
+    approvals = parse_approvals(read_bytes(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
     inputs = [_load_input(name, options, user_cluster) for name in subjects]
     baseline = (
         _load_input(options.base, replace(options, verb=options.verb or "all"), user_cluster)
@@ -374,7 +371,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
             selected = settings
             if not user_cluster and not options.kube_ovn:
                 selected = gate_input.with_mentioned_release(settings, keep_ovs=bool(options.ovs))
-            results += gate_input.run_gate(selected, baseline)
+            results += _approve(gate_input.run_gate(selected, baseline), baseline, selected, approvals)
             if stop.signal_received:
                 break
     _write_reports(results, [], options)
@@ -382,6 +379,35 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         _format_results(results, [], options.form, details=options.details), options.path, folds=options.form == "text"
     )
     context.exit(ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)])
+
+
+def _build_settings(options: GateOptions) -> GateSettings:
+    directory = options.corpus or corpus_stage.find_default_corpus()
+    return GateSettings(
+        # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
+        budget=options.budget_seconds(
+            DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET
+        ),
+        runs=options.runs,
+        jobs=options.jobs or os.cpu_count() or 1,
+        profiles=options.profiles,
+        corpus=corpus_stage.load_corpus(directory) if directory is not None else (),
+        max_real_replays=options.replays,
+        time_scale=options.time_scale,
+        strict=options.strict,
+        min_coverage=options.at_least,
+    )
+
+
+def _approve(
+    results: Sequence[GateResult], baseline: _GateInput | None, settings: GateSettings, approvals: Mapping[str, str]
+) -> Iterator[GateResult]:
+    """Yield ``results``, with ``approvals`` applied to those that were compared with ``baseline``."""
+    for result in results:
+        if baseline is not None and result.baseline_name:
+            yield apply_approvals(result, baseline.select_baseline(result.subject), settings.profiles, approvals)
+        else:
+            yield result
 
 
 def _is_generated(content: bytes) -> bool:
@@ -541,7 +567,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
     """Implement ``--as-is``: run the scripts without analyzing them first."""
     from harness.addons.gate import script_campaign as as_is
 
-    options.reject_options("--as-is", "node", "verb", "mutants", "report", "share_budget")
+    options.reject_options("--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget")
     if options.form not in ("text", "json"):
         raise BadInput(
             f"-o {options.form} is not supported with --as-is", todo="use -o text or -o json, or remove --as-is"
@@ -573,7 +599,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
     gate_options.reject_options(
-        "--controller", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
+        "--controller", "accept_stall", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
     )
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
@@ -658,6 +684,11 @@ def _load_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
     An existing file takes precedence over a procedure of the same name. ``user_cluster`` is the cluster to run them on,
     if the user described one.
     """
+    subjects = _find_subjects(text, options, user_cluster)
+    return [replace(subject, accept_stall=options.accept_stall) for subject in subjects]
+
+
+def _find_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | None) -> list[Subject]:
     base, cluster_files = user_cluster or DEFAULT_SPEC, options.froms
     sizes = (options.members,) if options.members else ()
     verb = "" if options.verb in (None, "all") else options.verb

@@ -23,6 +23,7 @@ from harness.addons.gate.report.text import (
     format_real_replay,
     format_replay_command,
     format_verdict,
+    list_verdict_limits,
 )
 from harness.addons.gate.result import GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
@@ -73,7 +74,12 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
                 title,
                 "\n".join(result.regressions or [result.long_stall_description, *_long_stall_lines(result)]),
             )
-        if result.step_changes:
+        if result.waived_steps:
+            level = "error" if result.has_unaccepted_waiver else "warning"
+            yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
+        if result.approval:
+            yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
+        if result.step_changes or result.approval_digest:
             message = "\n".join(_step_change_lines(result))[:MAX_MESSAGE_LENGTH]
             yield _annotation("notice", result, result.subject.line, "changed steps", message)
         if result.not_run_reason:
@@ -143,7 +149,7 @@ def _format_section(result: GateResult) -> Iterator[str]:
     yield from (
         f"- line {cause.line}: `{cause.rule}`: {_escape_cell(cause.seen)}" for cause in result.root_cause_findings
     )
-    yield from (f"- {_escape_cell(clean(reason))}" for reason in result.reasons)
+    yield from (f"- {_escape_cell(clean(reason))}" for reason in (*result.reasons, *list_verdict_limits(result)))
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
     if result.baseline_metrics is not None:
         yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from xml.etree import ElementTree
 
 from harness.addons.gate.report.text import (
+    _long_stall_lines,
     _step_change_lines,
     format_failure_headline,
     format_location,
@@ -54,6 +55,11 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
         )
         if not stage.total_runs:
             ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")
+    if result.long_stall_description:
+        text = "\n".join(_long_stall_lines(result))
+        cases.append(_build_case(result, "write stall", result.long_stall_description, text, 0.0))
+    if result.has_unaccepted_waiver:
+        cases.append(_build_case(result, "waiver", result.waiver_description, "", 0.0))
     if result.baseline_name:
         cases.append(
             _build_case(

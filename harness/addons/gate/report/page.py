@@ -9,10 +9,12 @@ from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     _exemption_lines,
     _long_stall_lines,
+    format_approval,
     format_frequency,
     format_location,
     format_metrics_line,
     format_replay_command,
+    format_stall,
     format_verdict,
     max_over_clusters,
     overall_verdict,
@@ -50,6 +52,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
         notes += [f"{label}{line.strip()}" for line in _long_stall_lines(result)]
         notes += [f"{label}{line}" for line in _exemption_lines(result)]
+        notes += [f"{label}{line.strip()}" for line in format_approval(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(
                 result.subject.file and failure.line
@@ -142,8 +145,8 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
         total, *counts = _count_runs(result.stages)
         outcomes = (f"{count} {name}" for name, count in zip(_OUTCOMES, counts, strict=True) if count)
         yield "runs", f"{total} ({', '.join(outcomes)})"
+        yield "fault-free runs: write stall", f"up to {format_stall(result.metrics)}"
         durations = {
-            "write stall": result.metrics.stall_seconds,
             "no quorum": result.metrics.quorum_loss_seconds,
             "no fault tolerance": result.metrics.zero_tolerance_seconds,
         }

@@ -9,13 +9,15 @@ from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
+from harness.addons.gate._approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate._untested_releases import describe_tested_releases, find_untested_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
 from harness.addons.gate.result import INCONCLUSIVE, MAX_DETAILED_FAILURES, PASSED, FailureMode, GateMetrics, GateResult
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
-from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.addons.runbooks.lint.rules import NO_BACKUP, NOT_REACHED
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
@@ -42,13 +44,16 @@ def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -
 
 def _next_command_lines(result: GateResult) -> Iterator[str]:
     """Yield the command that shows the cause of a failed gate, if there is one."""
-    if result.errors and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
+    has_lint_error = any(not isinstance(finding, ComparisonFinding) for finding in result.errors)
+    if has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
         yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *arguments])}"
     elif result.failures:
         yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
     elif result.long_stall_case is not None:
         yield f"next: {format_replay_command(result, result.long_stall_case)}"
+    elif result.has_unaccepted_waiver:
+        yield "next: create the plan without --accept-stall, or add that option to this command to accept the outage"
 
 
 def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
@@ -68,7 +73,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         yield from (f"  {line}" for line in _long_stall_lines(result))
     for finding in result.findings:
         if finding not in result.root_cause_findings and (
-            details or finding in result.errors or finding.rule in (NO_TIMEOUT, NOT_REACHED)
+            details or finding in result.errors or finding.rule in (NO_BACKUP, NO_TIMEOUT, NOT_REACHED)
         ):
             yield _finding_line(result, finding, details=details)
     for refused in result.refused:
@@ -93,6 +98,8 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if ineffective := sum(stage.ineffective_runs for stage in result.stages):
         tested += f", and {ineffective} more in which the fault had no effect"
     yield f"tested: {tested}{stop_reason}"
+    if result.verdict == PASSED:
+        yield f"releases: {describe_tested_releases(result.tested_releases)}"
     if not details:
         return
     is_plan = result.subject.runs_export or not result.way
@@ -121,8 +128,31 @@ def _long_stall_lines(result: GateResult) -> list[str]:
 def _step_change_lines(result: GateResult) -> list[str]:
     """Return the difference between the steps of the baseline and those of the procedure, with a heading."""
     if not result.step_changes:
-        return ["steps: same as in the baseline"]
-    return ["steps: changed from the baseline", *(f"  {clean(line)}" for line in result.step_changes)]
+        return ["steps: same as in the baseline", *format_approval(result)]
+    changes = [f"  {clean(line)}" for line in result.step_changes]
+    return ["steps: changed from the baseline", *changes, *format_approval(result)]
+
+
+def format_approval(result: GateResult) -> list[str]:
+    """Return the regressions that an approval has accepted, or else the instructions for an approval, if any."""
+    if result.approval or not result.approval_digest:
+        return [f"approved: {clean(regression)}" for regression in result.approved_regressions]
+    return [
+        f"approve: if the change is intended, commit this line to {APPROVALS_FILE}, followed by the reason:",
+        f"  {result.approval_digest}",
+    ]
+
+
+def list_verdict_limits(result: GateResult) -> list[str]:
+    """Return the waiver and the approval on which the verdict relies, and the releases that a pass does not cover."""
+    limits = []
+    if result.waived_steps and not result.has_unaccepted_waiver:
+        limits.append(result.waiver_description)
+    if result.approval:
+        limits.append(f"the difference from the baseline is approved in {result.approval}")
+    if result.verdict == PASSED and (untested := find_untested_branches(result.tested_releases)):
+        limits.append(f"not tested on Kube-OVN {', '.join(untested)}")
+    return limits
 
 
 def _exemption_lines(result: GateResult) -> Iterator[str]:
@@ -198,7 +228,8 @@ def summarize_verdict(result: GateResult) -> str:
     rules = list(dict.fromkeys(finding.rule for finding in result.errors))
     parts += [result.long_stall_description] if result.long_stall_description else []
     parts += [*result.regressions, *([f"lint reported {', '.join(rules)}"] if rules else [])]
-    return "; ".join(map(clean, parts))
+    parts += [result.waiver_description] if result.has_unaccepted_waiver else []
+    return "; ".join(map(clean, [*parts, *list_verdict_limits(result)]))
 
 
 def format_metrics_line(metrics: GateMetrics) -> str:
@@ -211,10 +242,18 @@ def format_metrics(metrics: GateMetrics) -> list[str]:
     """Return the pass rate, the longest stall, the time without fault tolerance and the time without quorum."""
     return [
         f"{metrics.pass_percent:.1f} % of runs passed",
-        f"longest write stall {max_over_clusters(metrics.stall_seconds):.0f} s",
+        f"longest write stall {format_stall(metrics)}",
         f"no fault tolerance for {max_over_clusters(metrics.zero_tolerance_seconds):.0f} s",
         f"no quorum for {max_over_clusters(metrics.quorum_loss_seconds):.0f} s",
     ]
+
+
+def format_stall(metrics: GateMetrics) -> str:
+    """Return the longest write stall, and the part to which the limit applies if that is shorter."""
+    whole, limited = max_over_clusters(metrics.stall_seconds), max_over_clusters(metrics.limited_stall_seconds)
+    if round(limited) == round(whole):
+        return f"{whole:.0f} s"
+    return f"{whole:.0f} s (the limit applies to {limited:.0f} s, which excludes ovn-northd's back-off)"
 
 
 def max_over_clusters(values_by_variant: Any) -> float:
@@ -328,6 +367,11 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "notRun": result.not_run_reason or None,
         "refused": [asdict(command) for command in result.refused],
         "reasons": list(result.reasons),
+        "waiver": {"steps": list(result.waived_steps), "accepted": not result.has_unaccepted_waiver}
+        if result.waived_steps
+        else None,
+        "kubeOvnReleases": list(result.tested_releases),
+        "untestedKubeOvnReleases": find_untested_branches(result.tested_releases),
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
         "seconds": round(result.seconds, 1),
@@ -355,6 +399,9 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
             "worse": list(result.regressions),
             "comparedRuns": result.compared_runs,
             "stepChanges": list(result.step_changes),
+            "approvalDigest": result.approval_digest or None,
+            "approval": result.approval or None,
+            "approvedWorse": list(result.approved_regressions),
         }
         if result.baseline_metrics is not None
         else None,
@@ -368,6 +415,7 @@ def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
     return {
         "survivedPercent": round(metrics.pass_percent, 2),
         "longestStallSeconds": dict(metrics.stall_seconds),
+        "longestStallWithoutBackoffSeconds": dict(metrics.limited_stall_seconds),
         "secondsToleratingNothing": dict(metrics.zero_tolerance_seconds),
         "secondsWithoutMajority": dict(metrics.quorum_loss_seconds),
         "lowestTolerance": metrics.lowest_tolerance,

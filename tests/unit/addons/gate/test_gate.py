@@ -214,7 +214,7 @@ def test_long_stall_or_empty_result_does_not_pass(passed: GateResult, caught: Ga
 
 
 def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.addons.gate.result.MAX_STALL_SECONDS", 0.0)
+    monkeypatch.setattr("harness.rehearsal.single_run.MAX_STALL_SECONDS", 0.0)
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     assert (result.verdict, result.failures) == (FAILED, ())

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from harness.addons.gate._step_changes import StepChanges, compare_steps
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
 from harness.addons.gate.subject import Subject, built_in_subjects, subjects_from_file
-from harness.addons.runbooks.lint import ERROR
+from harness.addons.runbooks.lint import ERROR, WARNING
 from harness.cluster import CENTRAL, Database
 from harness.procedures import steps
 from harness.procedures.steps import Step
@@ -82,10 +83,11 @@ def test_added_check_is_listed_without_finding() -> None:
     assert [finding.rule for finding in compare_steps(GUARDED, checked, VARIANT).findings] == ["PLAN-CHANGED"]
 
 
-def test_added_change_is_error_even_if_guarded_step_is_restored() -> None:
+@pytest.mark.parametrize("restored", [steps.ConfirmEnd, steps.Backup])
+def test_added_change_is_error_even_if_guarded_step_is_restored(restored: type[Step]) -> None:
     unlabel = steps.Unlabel(DEFAULT_SPEC.node_names()[0], DEFAULT_SPEC.label[0])
     candidate = build_subject(lambda plan_steps: [*plan_steps, unlabel])
-    assert list_errors(compare_steps(candidate, build_subject(drop(steps.ConfirmEnd)), VARIANT)) == ["LABEL-OTHER"]
+    assert list_errors(compare_steps(candidate, build_subject(drop(restored)), VARIANT)) == ["LABEL-OTHER"]
 
 
 @pytest.mark.parametrize("members", [3, 4])
@@ -123,3 +125,62 @@ def test_runbook_finding_points_to_source_line() -> None:
 
 def test_program_has_no_steps_to_compare() -> None:
     assert compare_steps(GUARDED, Subject.program("a.py", b"", DEFAULT_SPEC, ()), VARIANT) == StepChanges()
+
+
+def change_arguments(kind: type[Step], **arguments: Any) -> Edit:
+    """Return an edit that changes the first step of the class ``kind``."""
+
+    def edit(plan_steps: list[Step]) -> list[Step]:
+        index = next(index for index, step in enumerate(plan_steps) if isinstance(step, kind))
+        return [*plan_steps[:index], replace(plan_steps[index], **arguments), *plan_steps[index + 1 :]]
+
+    return edit
+
+
+@pytest.mark.parametrize(
+    ("edit", "arguments", "errors"),
+    [
+        (change_arguments(steps.RestartOutdated, at_once=5), "at_once: 1 -> 5", []),
+        (change_arguments(steps.SetMinReadySeconds, seconds=45), "seconds: 30 -> 45", []),
+        (change_arguments(steps.SetMinReadySeconds, seconds=5), "seconds: 30 -> 5", ["BRAKES"]),
+        (change_arguments(steps.AwaitInOrder, down=("172.18.0.5",)), "down: none -> 172.18.0.5", ["UNSEEN"]),
+        (change_arguments(steps.ScaleIn, replicas=1), "replicas: 2 -> 1", ["REMOVE-ORDER"]),
+    ],
+)
+def test_changed_argument_is_one_edit_and_its_revert_has_no_findings(
+    edit: Edit, arguments: str, errors: list[str]
+) -> None:
+    changes = compare_steps(build_subject(edit), GUARDED, VARIANT)
+    (line,) = changes.lines
+    assert arguments in line
+    assert [finding.rule for finding in changes.findings] == list_errors(changes) == errors
+    assert all(arguments in finding.seen for finding in changes.findings)
+    assert compare_steps(GUARDED, build_subject(edit), VARIANT).findings == ()
+
+
+def test_step_for_other_target_is_not_same_step() -> None:
+    changes = compare_steps(build_subject(change_arguments(steps.RestartOutdated, workload="other")), GUARDED, VARIANT)
+    assert sorted(line[0] for line in changes.lines) == ["+", "-"]
+    assert set(list_errors(changes)) == {"CLIENTS-UNAWAITED"}
+
+
+def test_unrelated_label_and_dropped_second_backup_are_not_errors() -> None:
+    label = steps.Label(DEFAULT_SPEC.node_names()[0], "example.org/rack", "7")
+    assert list_errors(compare_steps(build_subject(lambda plan_steps: [*plan_steps, label]), GUARDED, VARIANT)) == []
+    baseline = build_subject(lambda plan_steps: [*plan_steps, steps.Backup(Database.NB)])
+    assert compare_steps(GUARDED, baseline, VARIANT).findings == ()
+
+
+@pytest.mark.parametrize(
+    ("edit", "missing"),
+    [
+        (list, []),
+        (lambda plan_steps: [plan_steps[0], *plan_steps[2:]], ["nb"]),
+        (lambda plan_steps: [*plan_steps[:2], plan_steps[1], *plan_steps[3:]], ["sb"]),
+        (back_up_last, ["nb", "sb"]),
+    ],
+)
+def test_missing_backup_is_warning_without_baseline(edit: Edit, missing: list[str]) -> None:
+    findings = [finding for finding in build_subject(edit).findings(VARIANT) if finding.rule == "NO-BACKUP"]
+    assert [name for finding in findings for name in ("nb", "sb") if name in finding.seen.split()] == missing
+    assert all(finding.level == WARNING for finding in findings)

@@ -1,0 +1,25 @@
+"""Describe the supported Kube-OVN releases on which the gate did not run a procedure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, OLDEST_KUBE_OVN, parse_release
+
+_FIRST_ROLLING_UPDATE = "v1.12.1"
+"""The first release in which the ovs-ovn DaemonSet has the RollingUpdate strategy instead of OnDelete."""
+
+
+def find_untested_branches(tested: Iterable[str]) -> list[str]:
+    """Return the supported minor releases, such as ``v1.14``, that have no patch release in ``tested``."""
+    tested_minors = {parse_release(release)[0] for release in tested}
+    minors = range(parse_release(OLDEST_KUBE_OVN)[0], parse_release(NEWEST_KUBE_OVN[-1])[0] + 1)
+    return [f"v1.{minor}" for minor in minors if minor not in tested_minors]
+
+
+def describe_tested_releases(tested: Sequence[str]) -> str:
+    """List the releases in ``tested``, and name the difference that most often breaks a procedure on older ones."""
+    description = f"Kube-OVN {', '.join(tested)}; use --kube-ovn to test another"
+    if any((0, 0) < parse_release(release) < parse_release(_FIRST_ROLLING_UPDATE) for release in tested):
+        return description
+    return f"{description} (before {_FIRST_ROLLING_UPDATE}, ovs-ovn pods do not restart automatically)"
