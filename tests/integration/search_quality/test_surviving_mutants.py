@@ -1,0 +1,52 @@
+"""Check the page that classifies the mutants that survive the gate without a baseline."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+import pytest
+
+from ci import mutant_records
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.mutation._subjects import build_mutant_subject
+from harness.addons.gate.mutation.clusters import mutant_clusters
+from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.rehearsal import single_run
+from tests.support.paths import ROOT
+
+RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
+SURVIVORS = [(label, mutation) for label in mutant_records.GUARDED for mutation in RECORDS[label].survivors]
+PAGE = (ROOT / "docs" / "internals" / "surviving-mutants.md").read_text(encoding="utf-8")
+ROWS = [line.split(" | ") for line in PAGE.splitlines() if line.startswith("| `")]
+
+
+def select_survivors(row: list[str]) -> list[tuple[str, str]]:
+    patterns, labels = re.findall("`(.*?)`", row[0]), [f"guarded:{verb}" for verb in row[1].split(", ")]
+    return [
+        (label, mutation)
+        for label, mutation in SURVIVORS
+        if label in labels and any(fnmatchcase(mutation, pattern) for pattern in patterns)
+    ]
+
+
+def test_every_survivor_is_in_exactly_one_row() -> None:
+    assert Counter(survivor for row in ROWS for survivor in select_survivors(row)) == Counter(SURVIVORS)
+    assert [len(select_survivors(row)) for row in ROWS] == [int(row[2]) for row in ROWS]
+
+
+def has_failed_on_old_release(subject: Subject) -> bool:
+    versions = replace(CURRENT_PROFILES[0], kube_ovn="v1.11.17", ovs="2.17.10")
+    return single_run.run(subject.case(subject.select_clusters([versions])[0])).has_failed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("label", mutant_records.GUARDED)
+def test_old_release_exposes_mutants_that_do_not_restart_clients(label: str) -> None:
+    (subject,) = built_in_subjects(label)
+    (row,) = (row for row in ROWS if "**(run)**" in row[3])
+    cluster = mutant_clusters(subject)[0]
+    mutants = [build_mutant_subject(subject, cluster, name) for owner, name in select_survivors(row) if owner == label]
+    assert [has_failed_on_old_release(tested) for tested in (subject, *mutants)] == [False, True, True]
