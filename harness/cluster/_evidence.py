@@ -45,6 +45,24 @@ class Certificate(NamedTuple):
     seconds_left: float
 
 
+class ChainCheck(NamedTuple):
+    """The result of ``openssl verify`` for the certificate of one pod, with its whole CA bundle.
+
+    Attributes:
+        pod: The name of the pod, or "" if unknown.
+        place: The location of the result in the input, or the pod's node.
+        error: The reason why the chain is invalid, or "" if it is valid.
+        is_future: Whether the chain was verified for a later time instead of the present.
+        bundle: The SHA-256 digest of the CA bundle, or "" if unknown.
+    """
+
+    pod: str
+    place: str
+    error: str
+    is_future: bool = False
+    bundle: str = ""
+
+
 def is_old(age: float | None, ready_for: float | None = None, limit: float = RECENT_SECONDS) -> bool:
     """Return whether a log line is known to be old.
 

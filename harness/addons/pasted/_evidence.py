@@ -17,6 +17,7 @@ from harness.cluster import CENTRAL
 from harness.cluster._evidence import (
     FAILING_POD_SECONDS,
     Certificate,
+    ChainCheck,
     Evidence,
     drop_repetitions,
     is_old,
@@ -59,6 +60,7 @@ class ResolvedEvidence(NamedTuple):
     old: tuple[tuple[InputLocation, Message], ...]
     certificates: tuple[Certificate, ...]
     rated: frozenset[tuple[str, int]]
+    chains: tuple[ChainCheck, ...] = ()
 
 
 @dataclass(slots=True)
