@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
-from harness.cluster._evidence import Certificate, Evidence
+from harness.cluster._acceptance import Acceptance
+from harness.cluster._evidence import Certificate, ChainCheck, Evidence
 from harness.cluster._log_lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
@@ -255,6 +256,9 @@ class Pod:
         behind: Whether the pod lacks a template change that another client made while ovnswap paused the rollout.
         messages: The reasons that Kubernetes gives for its terminations, or for its failure to start.
         memory_limit: The memory limit of the main container in bytes, or None if it has none or the input omits it.
+        release: The Kube-OVN release in the tag of its image, or "" if unknown.
+        unready_since: The time at which the Ready condition last became false, or None if it is true or unknown.
+        init_container: The name of the init container that keeps the pod from starting, or "".
     """
 
     name: str
@@ -275,6 +279,9 @@ class Pod:
     behind: bool = False
     messages: tuple[Message, ...] = field(default=(), repr=False, compare=False)
     memory_limit: int | None = field(default=None, repr=False, compare=False)
+    release: str = field(default="", repr=False, compare=False)
+    unready_since: float | None = field(default=None, repr=False, compare=False)
+    init_container: str = field(default="", repr=False, compare=False)
 
     @property
     def active(self) -> bool:
@@ -302,6 +309,7 @@ class Workload:
         settings: Further settings that plans rely on, or None if the input does not contain the workload's object.
         sets_version_compatibility: Whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show it
           (see :mod:`harness.cluster.nb_leader`).
+        release: The Kube-OVN release in the tag of the template's image, or "" if unknown.
     """
 
     kind: str
@@ -325,6 +333,7 @@ class Workload:
     saved: Mapping[str, int] = field(default_factory=dict)
     settings: WorkloadSettings | None = None
     sets_version_compatibility: bool | None = None
+    release: str = field(default="", repr=False, compare=False)
 
     @property
     def ref(self) -> str:
@@ -460,6 +469,8 @@ class ClusterView:
         symptoms: The problems that logs and read-only commands have reported.
         evidence: The abnormal log lines and pod messages that are not known to be old.
         certificates: The expiry dates of the TLS certificates that were read.
+        chains: The results of verifying each member's certificate against its CA bundle.
+        accepted: The findings whose risk the operator has accepted.
     """
 
     at: float
@@ -479,6 +490,8 @@ class ClusterView:
     symptoms: tuple[Symptom, ...] = ()
     evidence: tuple[Evidence, ...] = field(default=(), repr=False, compare=False)
     certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)
+    chains: tuple[ChainCheck, ...] = field(default=(), repr=False, compare=False, kw_only=True)
+    accepted: tuple[Acceptance, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
