@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from fake_kube.cluster import Cluster
 from fake_kube.objects import Pod
-from fake_kube.profile import KubeOvnProfile
+from fake_kube.profile import KubeOvnProfile, image_has_integrity_check
 from fake_kube.timers import Timers
 
 POLL_INTERVAL = 5.0
@@ -92,7 +92,7 @@ class LeaderChecker:
         self._hooks = hooks or LeaderCheckerHooks()
         self._timers = Timers(cluster.clock)
         self._strikes: dict[tuple[str, int, str], int] = {}
-        self._checks_peers = profile.duplicate_leader.detections_before_restart > 0 or profile.integrity_check
+        self._detects_duplicates = profile.duplicate_leader.detections_before_restart > 0
         self._timers.later(profile.checker_period, self._tick)
 
     def stop(self) -> None:
@@ -134,8 +134,13 @@ class LeaderChecker:
         for db, is_leader in (("nb", flags.nb), ("sb", flags.sb)):
             if not is_leader:
                 self._strikes.pop((pod.name, pod.restarts, db), None)
-            elif self._hooks.ask_peers is not None and self._checks_peers:
+            elif self._hooks.ask_peers is not None and (self._detects_duplicates or self._has_integrity_check(pod)):
                 self._hooks.ask_peers(pod, db, lambda peers: self._check_peers(pod, peers))
+
+    def _has_integrity_check(self, pod: Pod) -> bool:
+        """Return whether the checker in ``pod`` can delete a database. No other behavior follows the image."""
+        image = str(pod.item["spec"]["containers"][0].get("image", ""))
+        return image_has_integrity_check(image, default=self._profile.integrity_check)
 
     def _check_peers(self, pod: Pod, peers: PeerObservation) -> None:
         """Terminate a leader's pod if the release's checker considers the observation ``peers`` fatal.
@@ -156,7 +161,7 @@ class LeaderChecker:
         if needed and self._strikes.get(key, 0) >= needed:
             self._strikes[key] = 0
             self._terminate_pod(pod, f"{peers.db}: multiple leaders, also {', '.join(peers.leaders)}")
-        elif self._profile.integrity_check and peers.servers is not None and peers.servers < expected:
+        elif self._has_integrity_check(pod) and peers.servers is not None and peers.servers < expected:
             if self._hooks.destroy is not None:
                 self._hooks.destroy(pod, peers.db)
             self._terminate_pod(pod, f"{peers.db}: {peers.servers} servers, {expected} in NODE_IPS")

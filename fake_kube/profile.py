@@ -157,6 +157,12 @@ _RELEASE_PATTERN = re.compile(r"v?(\d+)\.(\d+)\.(\d+)")
 _INTEGRITY_CHECK_RELEASES = frozenset({(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)})
 
 
+def image_has_integrity_check(image: str, *, default: bool) -> bool:
+    """Return ``integrity_check`` for the release in the tag of ``image``, or ``default`` if the tag has none."""
+    match = _RELEASE_PATTERN.match(image.partition("@")[0].rpartition(":")[2])
+    return default if match is None else tuple(map(int, match.groups())) in _INTEGRITY_CHECK_RELEASES
+
+
 def kube_ovn_profile(release: str) -> KubeOvnProfile:
     """Return the behavior of a Kube-OVN release such as ``v1.13.15``, or of the development branch (``master``).
 

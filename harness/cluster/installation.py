@@ -6,7 +6,6 @@ identifies them. These functions are pure, so the object can come from an API se
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -14,12 +13,12 @@ from typing import Any
 from harness.cluster import CENTRAL, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.kube_objects import container_environment, container_named
+from harness.cluster.kube_ovn_releases import release_of_image
 from harness.errors import Refused
 
 CONTAINER_DIRECTORY = "/etc/ovn"
 """The database directory inside the container. It is the same in every release."""
 
-_RELEASE_PATTERN = re.compile(r"v\d+\.\d+\.\d+")
 SUPPORTED_MODE = "plans need a Raft cluster with a fixed list of node addresses and its data on the nodes' disks"
 
 Object = Mapping[str, Any]
@@ -50,14 +49,13 @@ def parse_installation(item: Object, nodes: list[Object], uid: str) -> Installat
     container = container_named(template, CENTRAL)
     _check_mode(item, container)
     image = str(container.get("image", ""))
-    release = _RELEASE_PATTERN.match(image.partition("@")[0].rpartition(":")[2])
     return Installation(
         namespace=item["metadata"].get("namespace", ""),
         label=_find_node_label(template, nodes),
         directory=_find_database_directory(template, container),
         container=container["name"],
         image=image,
-        release=release[0] if release is not None else "",
+        release=release_of_image(image),
         uid=uid,
     )
 

@@ -11,6 +11,7 @@ from typing import Any
 from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
 from harness.cluster import gitops as managers
 from harness.cluster._pod_messages import find_pod_messages
+from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.sizes import read_memory_limit
 
@@ -55,7 +56,8 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
     meta, spec, status = item["metadata"], item["spec"], item.get("status", {})
     labels = dict(meta.get("labels") or {})
     ready = find_condition(item, "Ready") or {}
-    since = parse_timestamp(ready.get("lastTransitionTime")) if ready.get("status") == "True" else None
+    changed = parse_timestamp(ready.get("lastTransitionTime"))
+    since = changed if ready.get("status") == "True" else None
     created = parse_timestamp(meta.get("creationTimestamp"))
     return Pod(
         name=meta["name"],
@@ -75,7 +77,25 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         created=created - origin if created is not None else None,
         messages=find_pod_messages(status, origin),
         memory_limit=read_memory_limit(container_named(spec, container)),
+        release=_container_release(spec, container),
+        unready_since=changed - origin if changed is not None and since is None else None,
+        init_container=str(_find_failing_init_container(status).get("name", "")),
     )
+
+
+def _container_release(pod_spec: Object, container: str) -> str:
+    return release_of_image(str(container_named(pod_spec, container).get("image", "")))
+
+
+def _find_failing_init_container(status: Object) -> Object:
+    """Return the status of the first init container that has failed or cannot start, or an empty mapping."""
+    containers: list[Object] = status.get("initContainerStatuses") or []
+    for container in containers:
+        state = container.get("state") or {}
+        has_failed = (state.get("terminated") or {}).get("exitCode", 0) != 0
+        if has_failed or (state.get("waiting") or {}).get("reason", "PodInitializing") != "PodInitializing":
+            return container
+    return {}
 
 
 def pod_status_reason(item: Object) -> str:
@@ -84,11 +104,14 @@ def pod_status_reason(item: Object) -> str:
     if item["metadata"].get("deletionTimestamp"):
         return ""
     shown = str(status.get("reason") or status.get("phase", "Unknown"))
-    for container in reversed(status.get("containerStatuses") or []):
+    init_container = _find_failing_init_container(status)
+    for container in [init_container] if init_container else reversed(status.get("containerStatuses") or []):
         state = container.get("state") or {}
         for how in ("waiting", "terminated"):
             if how in state:
                 shown = str(state[how].get("reason") or f"ExitCode:{state[how].get('exitCode', '?')}")
+    if init_container:
+        return f"Init:{shown}"
     return "" if shown == "Running" else shown
 
 
@@ -134,6 +157,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         placing={key: spec["template"]["spec"][key] for key in _PLACEMENT_FIELDS if key in spec["template"]["spec"]},
         saved=saved_fields.read(item["metadata"]),
         settings=workload_settings.read(item, container_named(spec["template"]["spec"], container)),
+        release=_container_release(spec["template"]["spec"], container),
     )
 
 

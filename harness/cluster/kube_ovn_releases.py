@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 _RELEASE_PATTERN = re.compile(r"v?1\.(\d+)\.(\d+)")
+_TAG_PATTERN = re.compile(r"v\d+\.\d+\.\d+")
 _OVS_BRANCH_BY_MINOR = {10: "2.17", 11: "2.17", 12: "3.1", 13: "3.3", 14: "3.3"}
 """The OVS branch in the image of each minor release (dist/images/Dockerfile.base). It is 3.5 since v1.15.0."""
 
@@ -17,15 +18,15 @@ NEWEST_KUBERNETES = (1, 36)
 
 def is_examined(kube_ovn: str) -> bool:
     """Check whether the source of this Kube-OVN release was compared with ovnswap's model."""
-    return parse_release(OLDEST_KUBE_OVN) <= parse_release(kube_ovn) <= parse_release(_newest_examined(kube_ovn))
+    return parse_release(OLDEST_KUBE_OVN) <= parse_release(kube_ovn) <= parse_release(newest_examined(kube_ovn))
 
 
 def describe_examined(kube_ovn: str) -> str:
     """Return the range of examined releases to compare ``kube_ovn`` with, such as ``v1.10.0 to v1.16.2``."""
-    return f"{OLDEST_KUBE_OVN} to {_newest_examined(kube_ovn)}"
+    return f"{OLDEST_KUBE_OVN} to {newest_examined(kube_ovn)}"
 
 
-def _newest_examined(kube_ovn: str) -> str:
+def newest_examined(kube_ovn: str) -> str:
     """Return the newest examined release on the branch of ``kube_ovn``, or the newest of all for other branches."""
     minor, _ = parse_release(kube_ovn)
     return next((newest for newest in NEWEST_KUBE_OVN if parse_release(newest)[0] == minor), NEWEST_KUBE_OVN[-1])
@@ -83,6 +84,12 @@ def plugin_waits(kube_ovn: str) -> bool:
     ovn-northd to be Ready.
     """
     return parse_release(kube_ovn) >= (16, 0)
+
+
+def release_of_image(image: str) -> str:
+    """Return the release in the tag of ``image``, such as ``v1.16.2``, or "" if the tag has none."""
+    match = _TAG_PATTERN.match(image.partition("@")[0].rpartition(":")[2])
+    return match[0] if match is not None else ""
 
 
 def parse_release(release: str) -> tuple[int, int]:

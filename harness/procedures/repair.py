@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
+from harness.cluster._running_releases import find_central_releases
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
 from harness.cluster.health import majority
@@ -432,7 +433,8 @@ def _build_notes(view: ClusterView, node: Node, damage: MemberDamage, files: Fil
         )
     if any(_is_in_other_cluster(view, db, node) for db in damage.needs_rejoin) and not _has_dedicated_label(view):
         # Compaction writes a new file to the database path, even after the old file was renamed.
-        compaction = "This release compacts regularly, so" if always_compacts(view.versions.kube_ovn) else ""
+        compacts = any(map(always_compacts, find_central_releases(view)))
+        compaction = "This release compacts regularly, so" if compacts else ""
         notes.append(
             f"the server keeps running until its pod restarts. {compaction or 'With ENABLE_COMPACT=true,'} it may "
             "rewrite its file and stay in the other cluster. If that happens, run this repair again"

@@ -305,6 +305,11 @@ def release(ovs: str = "", kube_ovn: str = "v1.13.15") -> Situation:
     return situation(cluster)
 
 
+def upgraded(release_on_last_node: str) -> Situation:
+    cluster = healthy(3).put_workload("ovn-central", release="v1.13.15")
+    return situation(cluster.put_pod(cluster.pod_on(C).name, release=release_on_last_node))
+
+
 TWO_DOWN = {"sd64b": 113 * DAY, "se9f7": 113 * DAY, "s4984": 113 * DAY, "s6e84": 113 * DAY}
 ALONE, DOWN = "unknown cluster", 'container not found ("ovn-central")'
 RECENTLY_PARTITIONED = {"sd64b": 9000, "s4984": 9000}
@@ -447,6 +452,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
         healthy(3).put_workload("ovn-central", saved={"election-timer-sb": 2000}).view(),
         {},
     ),
+    "unfinished-upgrade": lambda: upgraded("v1.13.14"),
     "ovs-release": lambda: release("3.1.4"),
 }
 """For each condition ID, a function that builds a cluster with only that condition."""
@@ -524,6 +530,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "file-check-failed": (lambda: with_symptom(SymptomKind.UNVERIFIED_FILE), "file-not-verified"),
     "second-network": (lambda: situation(unsupported_cluster()), "unsupported-mode"),
     "certificate-expired": (lambda: with_certificate(86_400), ""),
+    "unfinished-upgrade": (lambda: upgraded("v1.13.15"), ""),
     "recent-error": (lambda: with_log_line("ovsdb-server: fsync failed", None), "possible-error"),
     "possible-error": (lambda: with_log_line("ovsdb-client: receive failed (Connection reset by peer)", 20), ""),
     "northd-failure": (lambda: with_symptom(SymptomKind.STALE_DATA), "stale-client"),

@@ -13,6 +13,7 @@ from harness.cluster import installation as deployed
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.cluster.names import CONTROLLER, MONITOR
 from harness.cluster.object_names import is_namespace
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.errors import BadInput, Refused
 
 DEFAULT_NODE_LABEL = ("kube-ovn/role", "master")
@@ -80,6 +81,15 @@ def infer_installation(
     if len(directories) == 1:
         return InferredInstallation(label, directories.pop(), release, known | {Fact.DIRECTORY})
     return InferredInstallation(label, release=release, known=known)
+
+
+def infer_pod_releases(facts: PastedFacts, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    """Return ``pods``. If the input names a release that deletes its database, assume it for pods without an image.
+
+    Tables and descriptions can show several images during an upgrade, without showing which pod runs which.
+    """
+    affected = next((release for release in facts.releases.kube_ovn if release in INTEGRITY_CHECK_RELEASES), "")
+    return tuple(replace(pod, release=pod.release or affected) if pod.app == CENTRAL else pod for pod in pods)
 
 
 def find_central_object(facts: PastedFacts, namespace: str) -> ParsedObject | None:

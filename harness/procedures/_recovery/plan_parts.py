@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Node
+from harness.cluster._running_releases import find_central_releases, find_template_releases
 from harness.cluster.addresses import split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.procedures import steps
+from harness.procedures.diagnosis._upgrades import advise_upgrade, build_image_commands
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
@@ -47,12 +49,21 @@ def restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iter
             yield from (steps.RestartWriter(client.app), steps.AwaitClients(client.name))
 
 
-def check_installation(view: ClusterView, addresses: tuple[str, ...]) -> list[Check]:
-    """Check that the Kube-OVN release and the TLS settings allow a new cluster to grow to ``addresses``."""
-    checks, release = [], view.versions.kube_ovn
-    if release in INTEGRITY_CHECK_RELEASES and len(addresses) > 1:
+def check_installation(view: ClusterView, addresses: tuple[str, ...], *, keeps_pods: bool = False) -> list[Check]:
+    """Check that the Kube-OVN release and the TLS settings allow a new cluster to grow to ``addresses``.
+
+    Unless ``keeps_pods`` is set, the plan deletes every pod first, so that only the template's release matters.
+    """
+    checks, central = [], view.workload(CENTRAL)
+    # A paused Deployment creates its pods from the previous template.
+    can_run_old_pods = keeps_pods or (central is not None and central.paused)
+    releases = find_central_releases(view) if can_run_old_pods else find_template_releases(view)
+    release = next((release for release in releases if release in INTEGRITY_CHECK_RELEASES), "")
+    if release and len(addresses) > 1:
         seen = f"Kube-OVN {release} deletes a database that has fewer members than NODE_IPS has addresses"
-        checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", "upgrade Kube-OVN first"))
+        advice = f"change the image of {CENTRAL} first; the rollout does not have to finish", build_image_commands(view)
+        todo, commands = advise_upgrade(view, release) if can_run_old_pods else advice
+        checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", todo, commands))
     checks += tls.tls_off.detect(view)
     if len(addresses) > 1:
         checks += tls.tls_switched.detect(view)

@@ -30,7 +30,7 @@ from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.planning._controller_restart import add_controller_restart
 from harness.procedures.repair import build_node_ips_steps
-from harness.procedures.steps import Step
+from harness.procedures.steps import Step, StopCentral
 from harness.util.phrases import join_names
 
 
@@ -118,4 +118,5 @@ def _plan_sb_joins(view: ClusterView, members: list[Node], bootstrap: list[Step]
     after = tuple(node.address for node in members)
     down = tuple(sorted(set(health.member_hosts(view, Database.NB)).difference(after)))
     plan_steps = (*bootstrap, *recover_damaged.build_join_steps(view, members, down), *update_clients(view, after))
-    return create_plan(members[0], plan_steps, order, checks=check_installation(view, after))
+    keeps_pods = not any(isinstance(step, StopCentral) for step in plan_steps)
+    return create_plan(members[0], plan_steps, order, checks=check_installation(view, after, keeps_pods=keeps_pods))

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from harness.cluster import ClusterView
 from harness.cluster import kube_ovn_releases as releases
+from harness.cluster._running_releases import find_central_releases, find_failing_controller_release
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import WARN, Check
 from harness.util.phrases import join_names
@@ -14,8 +15,8 @@ from harness.util.quoting import word
 
 def find_release_warnings(view: ClusterView) -> Iterator[Check]:
     """Yield the VERSION warnings that apply to every plan on the cluster in ``view``."""
-    release, kubernetes = view.versions.kube_ovn, view.versions.kubernetes
-    if releases.controller_fails_after_leader_change(release):
+    kubernetes = view.versions.kubernetes
+    if release := find_failing_controller_release(view):
         restart = f"kubectl rollout restart deployment/{CONTROLLER} -n {word(view.namespace)}"
         yield Check(
             "VERSION",
@@ -26,8 +27,9 @@ def find_release_warnings(view: ClusterView) -> Iterator[Check]:
             f"After any other leader change, restart it yourself: {restart}",
         )
     unexamined = {}
-    if release and not releases.is_examined(release):
-        unexamined[f"Kube-OVN {release}"] = f"Kube-OVN {releases.describe_examined(release)}"
+    for release in find_central_releases(view):
+        if not releases.is_examined(release):
+            unexamined[f"Kube-OVN {release}"] = f"Kube-OVN {releases.describe_examined(release)}"
     if kubernetes > releases.NEWEST_KUBERNETES:
         unexamined[_name_kubernetes(kubernetes)] = f"{_name_kubernetes(releases.NEWEST_KUBERNETES)} and earlier"
     if unexamined:
@@ -35,7 +37,7 @@ def find_release_warnings(view: ClusterView) -> Iterator[Check]:
             "VERSION",
             WARN,
             f"ovnswap has not been checked against {join_names(unexamined)}",
-            f"its plans and its simulator are based on {join_names(unexamined.values())}",
+            f"its plans and its simulator are based on {join_names(dict.fromkeys(unexamined.values()))}",
             "upgrade ovnswap, or try the change on a test cluster with the same releases first",
         )
 

@@ -22,6 +22,7 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
+from harness.cluster._running_releases import find_central_releases, find_deleting_release
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.cluster.problem_tags import ForeignServer, ProblemKind
@@ -31,6 +32,7 @@ from harness.procedures.advice_tags import (
 from harness.procedures.diagnosis import node_lists as lists
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
+from harness.procedures.diagnosis._upgrades import advise_upgrade
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
 from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import has_tag, tag
@@ -476,18 +478,18 @@ def check_version(view: ClusterView, kick_first: bool) -> list[Check]:
 
     ``kick_first`` means that the plan kicks a member before it updates NODE_IPS.
     """
-    release, warnings = view.versions.kube_ovn, list(find_release_warnings(view))
-    if not release:
+    warnings = list(find_release_warnings(view))
+    if kick_first and (release := find_deleting_release(view)):
+        seen = f"in Kube-OVN {release}, the leader deletes its database if there are fewer members than NODE_IPS lists"
+        why = "a kick before NODE_IPS is updated triggers this"
+        return [Check("VERSION", REFUSED, seen, why, *advise_upgrade(view, release)), *warnings]
+    if not view.versions.kube_ovn:
         why = (
             f"in {join_names(INTEGRITY_CHECK_RELEASES)}, "
             "the leader deletes its database if a member is kicked before NODE_IPS is updated"
         )
         return [Check("VERSION", WARN, "unknown Kube-OVN version", why), *warnings]
-    if kick_first and release in INTEGRITY_CHECK_RELEASES:
-        seen = f"in Kube-OVN {release}, the leader deletes its database if there are fewer members than NODE_IPS lists"
-        why = "a kick before NODE_IPS is updated triggers this"
-        return [Check("VERSION", REFUSED, seen, why, "upgrade Kube-OVN first"), *warnings]
-    return warnings or [Check("VERSION", OK, f"Kube-OVN {release}")]
+    return warnings or [Check("VERSION", OK, f"Kube-OVN {join_names(find_central_releases(view))}")]
 
 
 def check_restart_quorum(view: ClusterView, members_after: int, accept_stall: bool) -> list[Check]:

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from harness.cluster import ClusterView
+from harness.cluster._running_releases import find_failing_controller_release
 from harness.cluster.addresses import split_list
-from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change
 from harness.cluster.names import CONTROLLER
 from harness.procedures import steps
 from harness.procedures.plan import Plan
@@ -23,11 +23,7 @@ def add_controller_restart(view: ClusterView, plan: Plan) -> Plan:
     Return ``plan`` unchanged if the release is not affected, or if a later step already restarts the controller.
     """
     controller = view.workload(CONTROLLER)
-    if (
-        controller is None
-        or not controller.replicas
-        or not controller_fails_after_leader_change(view.versions.kube_ovn)
-    ):
+    if controller is None or not controller.replicas or not find_failing_controller_release(view):
         return plan
     if not _needs_restart(plan.steps, split_list(controller.env.get("OVN_DB_IPS", ""))):
         return plan

@@ -16,9 +16,9 @@ from harness.cluster import (
     Workload,
     health,
     nb_leader,
-    preflight,
     rollout_order,
 )
+from harness.cluster._running_releases import find_deleting_release
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures import steps
 from harness.procedures.plan import find_members_unknown_to_clients, find_write_clients
@@ -72,7 +72,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     returning = {*nb_leader.blocked_hosts(view)} & {*after}
     down = [host for host in hosts if host not in returning and _is_down(view, host)]
     has_deletion_cost = rollout_order.has_deletion_cost(view)
-    deletes = view.versions.kube_ovn in ("", *preflight.INTEGRITY_CHECK_RELEASES)
+    deletes = not view.versions.kube_ovn or bool(find_deleting_release(view))
     both = first.nb & first.sb
     first_nodes = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
     earlier = frozenset(env for env, node in first_nodes if both >> node & 1 and not env >> len(hosts) + 1)

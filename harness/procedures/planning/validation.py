@@ -8,6 +8,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.procedures import diagnosis
+from harness.procedures.diagnosis._upgrades import detect_unfinished_upgrade
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import nb_leader, size, stale_input, symptoms, tls
 from harness.procedures.diagnosis.conditions._logged_faults import detect_plan_warnings
@@ -63,6 +64,7 @@ def validate_plan(
     checks += stale_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
     checks += size.detect_warnings(view)
+    checks += detect_unfinished_upgrade.detect(view)
     checks += detect_plan_warnings(view, [finding.check for finding in findings])
     checks += check_assumptions(view, plan)
     checks += [replace(check, verdict=WARN) for check in nb_leader.detect_unlisted_nb_leader.detect(view)]

@@ -7,6 +7,7 @@ from dataclasses import replace
 from difflib import SequenceMatcher
 
 from harness.cluster import DATABASES, ClusterView, Node, Versions
+from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.spec import ClusterSpec, with_installation
 from harness.errors import OvnswapError
 from harness.procedures.plan import Plan, Target
@@ -69,7 +70,7 @@ def _describe_lab(view: ClusterView, requested: ClusterSpec) -> ClusterSpec:
     timers = [status.election_timer for database in DATABASES for _, status in view.statuses(database)]
     versions = Versions(
         view.versions.kubernetes,
-        view.versions.kube_ovn or requested.versions.kube_ovn,
+        select_simulated_release(view) or requested.versions.kube_ovn,
         view.versions.ovs or requested.versions.ovs,
     )
     spec = ClusterSpec(

@@ -125,3 +125,20 @@ def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)
     assert (outcome.kind, bool(outcome.damage)) == ("healthy", False), outcome.summary()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "state",
+    [
+        "3+1@v1.16.1 lost:3",
+        "3+1@v1.15.10 lost:1 upgraded",
+        "3+1@v1.16.1 off:2 upgraded",
+        "5+1@v1.15.10 lost:4 upgraded",
+        "3+1@v1.14.25 lost:2 upgraded",
+        "3+1@v1.16.1 lost:2 lost:3",
+    ],
+)
+def test_following_advice_fixes_affected_releases_and_unfinished_upgrades(state: str) -> None:
+    outcome = run_state(1, state)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])

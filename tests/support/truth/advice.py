@@ -48,9 +48,10 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, St
 from tests.support.truth.faults import FAULT_INJECTORS, inject
 from tests.support.truth.outages import OUTAGES
 from tests.support.truth.plan_executor import Watch
+from tests.support.truth.upgrades import UPGRADES, with_upgrade
 from tests.support.truth.wrong_values import WRONG_VALUES
 
-ALL_FAULTS = FAULT_INJECTORS | OUTAGES | WRONG_VALUES
+ALL_FAULTS = FAULT_INJECTORS | OUTAGES | WRONG_VALUES | UPGRADES
 SETTLE_SECONDS = 180.0
 """Simulated seconds that an unhealthy cluster gets to settle before its final state is checked."""
 
@@ -72,12 +73,16 @@ def random_state(number: int, *, outage: bool = False) -> tuple[str, random.Rand
     return " ".join([f"{members}+{spares}@{release}", *faults]), rng
 
 
-def run_state(number: int, state: str = "", *, use_pasted_input: bool = False, outage: bool = False) -> RunOutcome:
+def run_state(
+    number: int, state: str = "", *, use_pasted_input: bool = False, outage: bool = False, upgrade: bool = False
+) -> RunOutcome:
     """Follow the advice for ``state``, or for a random state if it is empty. ``number`` is the seed.
 
     If ``use_pasted_input`` is set, ``status`` and ``plan`` read pasted output instead of connecting to the cluster.
+    If ``upgrade`` is set, the cluster has a release with a known bug, an unfinished upgrade, or both.
     """
     state, rng = (state, random.Random(number)) if state else random_state(number, outage=outage)
+    state = with_upgrade(state, rng) if upgrade else state
     with tempfile.TemporaryDirectory(prefix="advice-") as folder, pytest.MonkeyPatch.context() as patch:
         try:
             return _run_state(
@@ -236,7 +241,10 @@ def evaluate_result(
     resumed = any("ovnswap resume -> 0: done: remove" in line for line in outcome.events)
     is_small |= resumed and max(map(len, final_members.values())) < 3
     stops_all = re.compile(r"ovnswap apply (recover|repair \S+ --accept-stall)")  # These plans may stop every server.
-    if not is_small and not any(map(stops_all.search, outcome.events)):
+    # The advice for a release that deletes its database restarts the remaining members, and announces any stall.
+    is_announced = any("writes stop during each restart" in line for line in outcome.events)
+    has_restarted = any(re.search(r'\] \$ kubectl patch .*"maxUnavailable":[2-9]', line) for line in outcome.events)
+    if not is_small and not any(map(stops_all.search, outcome.events)) and not (is_announced and has_restarted):
         outcome.damage += [f"quorum lost: {loss}" for loss in watch.lost.values()]
     if outcome.kind == "healthy" and outcome.remaining_problems:
         outcome.kind, outcome.cause = "false-safe", "; ".join(outcome.remaining_problems[:3])
@@ -256,6 +264,7 @@ def main() -> int:
     parser.add_argument(
         "--outages", type=int, default=0, metavar="N", help="start every Nth state with a fault on every member"
     )
+    parser.add_argument("--upgrades", action="store_true", help="use affected releases and unfinished upgrades")
     parser.add_argument("--stories", action="store_true", help="print the event log of each failed run")
     options = parser.parse_args()
     logging.disable(logging.CRITICAL)
@@ -263,7 +272,9 @@ def main() -> int:
     outcomes = []
     for number in [options.draw] if options.state else numbers:
         outage = options.outages > 0 and number % options.outages == 0
-        outcome = run_state(number, options.state or "", use_pasted_input=options.text, outage=outage)
+        outcome = run_state(
+            number, options.state or "", use_pasted_input=options.text, outage=outage, upgrade=options.upgrades
+        )
         outcomes.append(outcome)
         is_single_run = options.show is not None or options.state
         if is_single_run or (options.stories and (outcome.kind != "healthy" or outcome.damage)):

@@ -19,6 +19,7 @@ from harness.cluster.faults import FaultKind
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck
 from tests.support.truth.faults import inject
+from tests.support.truth.upgrades import REPOSITORY
 
 MAX_ROUNDS = 8
 MAX_SECONDS = 4000.0
@@ -233,6 +234,10 @@ class AdviceFollower:
 
         ``refused_command`` is the command whose refusal contained the advice, if any.
         """
+        first, *others = ALTERNATIVE_BOUNDARY.split(advice.text)
+        is_conditional = any(option.startswith("if it is permanently lost") for option in others)
+        if advice.commands and is_conditional and self.try_alternative(first, advice, depth, refused_command):
+            return True  # The commands belong to the other alternative.
         # The steps that bootstrap empty databases are not all commands, and they end the run anyway.
         if advice.commands and not NO_COPY_ADVICE.search(advice.text):
             has_run = self.run_commands_once(advice.commands, advice, depth)
@@ -378,7 +383,7 @@ class AdviceFollower:
     def run_commands(self, lines: list[str], advice: Advice, depth: int) -> None:
         lab = self.environment.lab
         machine = ""
-        for line in lines:
+        for line in (line.replace("=REPOSITORY:", f"={REPOSITORY}:") for line in lines):
             if line.startswith("#"):
                 machine = line.partition(" on ")[2].split()[0]
                 continue

@@ -135,6 +135,10 @@ class ExtendedShell(OperatorShell):
             case ["exec", first, second, *_] if first.startswith("pod/") and second.startswith("pod/"):
                 # Two pods have a leader label. Most kubectl releases ignore the second name.
                 return await self._kubectl(replace(call, words=[word for word in call.words if word != second]))
+            case ["set", "image", workload, assignment]:
+                container, _, image = assignment.partition("=")
+                patch = {"spec": {"template": {"spec": {"containers": [{"name": container, "image": image}]}}}}
+                call.say(await said("patch", workload, "-p", json.dumps(patch)))
             case ["rollout", "undo", workload]:
                 Controllers(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:

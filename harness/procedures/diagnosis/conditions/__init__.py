@@ -4,6 +4,7 @@
 ``docs/internals/development.md`` explains how to add a condition.
 """
 
+from harness.procedures.diagnosis._upgrades import detect_unfinished_upgrade
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
@@ -79,6 +80,7 @@ CATALOGUE: tuple[Condition, ...] = (
         size.detect_low_memory_limit,
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,
+        detect_unfinished_upgrade,
         installation.detect_known_ovs_bugs,
     ),
 )

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report
+from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
@@ -176,7 +177,8 @@ def detect_known_ovs_bugs(view: ClusterView, files: Files) -> Iterator[Check]:
     if match is None:
         return
     release = int(match[1]), int(match[2]), int(match[3])
-    bugs = [bug for bug in OVS_BUGS if is_affected(release, bug, view.versions.kube_ovn)]
+    images = find_central_releases(view) or ("",)
+    bugs = [bug for bug in OVS_BUGS if any(is_affected(release, bug, image) for image in images)]
     if bugs:
         why = "ovnswap's procedures are not affected, but manual changes may be"
         if not all(bug.needs_manual_change for bug in bugs):

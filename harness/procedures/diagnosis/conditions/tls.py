@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
+from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import keeps_raft_on_tcp
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import advice_commands as kubectl
@@ -27,7 +28,8 @@ def _protocol_mismatch(view: ClusterView) -> tuple[str, tuple[str, ...]]:
     The protocol is "" if there is no mismatch.
     """
     has_tls = is_tls_enabled(view)
-    if has_tls is None or (has_tls and keeps_raft_on_tcp(view.versions.kube_ovn)):
+    stays_on_tcp = all(map(keeps_raft_on_tcp, find_central_releases(view) or ("",)))
+    if has_tls is None or (has_tls and stays_on_tcp):
         return "", ()
     own = "ssl" if has_tls else "tcp"
     names = tuple(str(db) for db in DATABASES if other_scheme(view, db, own))

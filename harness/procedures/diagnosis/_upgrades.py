@@ -1,0 +1,90 @@
+"""Report an unfinished upgrade of ovn-central, and advise how to leave a release that deletes its database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster._running_releases import find_running_pods, find_template_releases
+from harness.cluster.kube_ovn_releases import newest_examined
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, Check
+from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.util.phrases import join_names
+from harness.util.quoting import word
+
+
+@condition("unfinished-upgrade", blocks_plans=False)
+def detect_unfinished_upgrade(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if a pod of ovn-central runs another release than the Deployment's template."""
+    central = view.workload(CENTRAL)
+    if central is None or not central.release:
+        return
+    outdated = [pod for pod in find_running_pods(view) if pod.node and pod.release not in ("", central.release)]
+    if not outdated:
+        return
+    at = f"deployment/{CENTRAL} -n {word(view.namespace)}"
+    if central.paused:
+        todo = "find out who paused the rollout, then finish or revert the upgrade"
+    elif _count_unavailable_pods(view):
+        todo = "if a member is down, fix or replace it first, because the rollout replaces no running pod until then"
+    else:
+        todo = f"wait for it to finish: kubectl rollout status {at}"
+    running = join_names(dict.fromkeys(pod.release for pod in outdated))
+    nodes = join_names(str(pod.node) for pod in outdated)
+    yield Observation(
+        f"the upgrade of {CENTRAL} to {central.release} is unfinished: {running} still runs on {nodes}",
+        "a plan that restarts the pods also upgrades them, and the first new pod may convert the database schemas",
+        todo,
+        evidence=tuple(f"pod {pod.name}: Kube-OVN {pod.release}" for pod in outdated),
+    )
+
+
+def advise_upgrade(view: ClusterView, release: str) -> tuple[str, tuple[str, ...]]:
+    """Return the advice and the commands that replace every ovn-central pod that runs the affected ``release``.
+
+    Each pod that is not Ready uses up one of the rollout's ``maxUnavailable``. With a dead member, an ordinary upgrade
+    therefore changes the template but replaces no running pod.
+    """
+    unavailable = _count_unavailable_pods(view)
+    at = f"deployment/{CENTRAL} -n {word(view.namespace)}"
+    central = view.workload(CENTRAL)
+    resume = (f"kubectl rollout resume {at}",) if central is not None and central.paused else ()
+    if not unavailable:
+        return f"upgrade Kube-OVN to {newest_examined(release)} or later, and wait until every pod is replaced", resume
+    commands = (
+        *build_image_commands(view),
+        *resume,
+        _build_limit_command(at, unavailable + 1),
+        f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -w  # until every running pod is new and Ready",
+        _build_limit_command(at, 1),
+    )
+    todo = f"upgrade the running pods of {CENTRAL} first; with a member down, this needs a higher maxUnavailable"
+    if any(_loses_quorum_in_restart(view, health.running_hosts(view, db)) for db in DATABASES):
+        todo += ", and writes stop during each restart"
+    return f"{todo}. Run ovnswap backup, and make sure that the nodes can pull the new image", commands
+
+
+def build_image_commands(view: ClusterView) -> tuple[str, ...]:
+    """Return the command that moves ovn-central's template off a release that deletes its database, if it has one."""
+    affected = [release for release in find_template_releases(view) if release in INTEGRITY_CHECK_RELEASES]
+    at = f"deployment/{CENTRAL} -n {word(view.namespace)}"
+    return tuple(
+        f"kubectl set image {at} {CENTRAL}=REPOSITORY:{newest_examined(release)}  # keep the current REPOSITORY"
+        for release in affected[:1]
+    )
+
+
+def _build_limit_command(at: str, count: int) -> str:
+    patch = f'{{"spec":{{"strategy":{{"rollingUpdate":{{"maxUnavailable":{count}}}}}}}}}'
+    return f"kubectl patch {at} -p {word(patch)}"
+
+
+def _count_unavailable_pods(view: ClusterView) -> int:
+    central = view.workload(CENTRAL)
+    ready = sum(pod.active and pod.ready for pod in view.pods_of(CENTRAL))
+    return max(central.replicas - ready, 0) if central is not None else 0
+
+
+def _loses_quorum_in_restart(view: ClusterView, running: frozenset[str]) -> bool:
+    members = max(len(health.members(view, database)) for database in DATABASES)
+    return not members or health.margin(len(running), members) < 1
