@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
 from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
@@ -156,7 +157,7 @@ def _select_versions(view: ClusterView) -> Versions:
     versions = view.versions
     kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
     ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
-    return Versions(kubernetes, versions.kube_ovn or EXAMPLE_VERSIONS.kube_ovn, ovs)
+    return Versions(kubernetes, select_simulated_release(view) or EXAMPLE_VERSIONS.kube_ovn, ovs)
 
 
 def format_clock(seconds: float) -> str:

@@ -24,6 +24,7 @@ from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.problem_tags import ProblemKind
@@ -319,6 +320,8 @@ def _resolve_versions(cluster: ParsedCluster, options: LabOverrides, assumptions
     """Return the versions, taken from the options, the files or the example defaults, in that order of precedence."""
     versions = override_versions(EXAMPLE_VERSIONS, options.kubernetes, options.kube_ovn, options.ovs)
     seen = cluster.view.versions if cluster.view is not None else Versions(kubernetes=versions.kubernetes)
+    if cluster.view is not None:
+        seen = replace(seen, kube_ovn=select_simulated_release(cluster.view))
     known = {"kubernetes": cluster.has_fact(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
     from_input = {
         name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)

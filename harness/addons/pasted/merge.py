@@ -17,6 +17,7 @@ from harness.addons.pasted.installation import (
     check_not_scaled_to_zero,
     find_central_object,
     infer_installation,
+    infer_pod_releases,
     infer_workloads,
     node_ips,
 )
@@ -122,6 +123,7 @@ def merge_facts(
     pods = tuple(
         row.pod if row.pod.env or row.pod.app != CENTRAL else replace(row.pod, env=default_env) for row in listed
     )
+    pods = infer_pod_releases(found, pods)
     objects, clients_seen = infer_workloads(
         found, inferred, pods, (len(hosts), len(all_nodes)), default_env["NODE_IPS"], where
     )
@@ -168,6 +170,7 @@ def merge_facts(
         symptoms=tuple(symptoms),
         evidence=evidence.current,
         certificates=evidence.certificates,
+        chains=evidence.chains,
     )
     listings = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in found.files)
     files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
