@@ -274,14 +274,32 @@ def is_terminating(view: ClusterView, host: str) -> bool:
     return any(pod.terminating for pod in pods) and not any(pod.active for pod in pods)
 
 
+def is_lagging(entry: ServerEntry, leader: MemberStatus) -> bool:
+    """Check whether the server has stored more than :data:`MAX_LAG` fewer entries than the leader's log has.
+
+    This includes the leader, whose own match index advances only after a successful fsync (ovsdb/raft.c). The match
+    index is unknown if the leader was not queried.
+    """
+    return entry.match_index is not None and leader.log_end - 1 - entry.match_index > MAX_LAG
+
+
+def storing_hosts(view: ClusterView, database: Database) -> frozenset[str]:
+    """Return the :func:`live_hosts` whose server is not lagging, and can therefore help to commit a write."""
+    live, pair = live_hosts(view, database), view.leader(database)
+    if pair is None:
+        return live
+    return live & {host_of(entry.address) for entry in pair[1].servers if not is_lagging(entry, pair[1])}
+
+
 def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
-    """Report a problem if the server is more than :data:`MAX_LAG` entries behind the leader."""
-    if entry.is_self or entry.match_index is None:
-        return []  # The match index is unknown if the leader was not queried.
-    behind = leader.log_end - 1 - entry.match_index
-    if behind > MAX_LAG:
-        return [_describe_server(database, entry, LOG_LAG.format(count=behind), "lagging")]
-    return []
+    """Report a problem if the server :func:`is_lagging`."""
+    if not is_lagging(entry, leader):
+        return []
+    behind = leader.log_end - 1 - (entry.match_index or 0)
+    text = LOG_LAG.format(count=behind)
+    if entry.is_self:
+        text = f"is the leader, but has not written its last {behind} log entries to its disk"
+    return [_describe_server(database, entry, text, "lagging")]
 
 
 def problems(

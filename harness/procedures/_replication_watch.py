@@ -1,7 +1,8 @@
-"""Find the followers that acknowledge log entries slowly, from a series of views.
+"""Find the servers that acknowledge log entries slowly, from a series of views.
 
 A follower behind a slow link or disk lags by only a few entries, so one status shows it as caught up. It can still fail
-to elect a leader in time once its vote is needed.
+to elect a leader in time once its vote is needed. A leader acknowledges its own entries when it has synced them, so
+the same test shows whether its disk works.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class ReplicationWatch:
         return frozenset(host for host, count in self._delays.items() if count > _TOLERATED_DELAYS)
 
     def add(self, view: ClusterView) -> None:
-        """Count the followers that still lack an entry which their leader had in the previous view."""
+        """Count the servers that have not yet stored an entry which their leader had in the previous view."""
         for database in DATABASES:
             previous, pair = self._leaders.pop(database, None), view.leader(database)
             if pair is None:
@@ -39,5 +40,5 @@ class ReplicationWatch:
             if previous is None or previous.term != leader.term:
                 continue
             for entry in leader.servers:
-                if not entry.is_self and entry.match_index is not None and entry.match_index < previous.log_end - 1:
+                if entry.match_index is not None and entry.match_index < previous.log_end - 1:
                     self._delays[host_of(entry.address)] += 1

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
-from harness.cluster.forecast import Forecast
+from harness.cluster.forecast import Standing
 from harness.cluster.preflight import Check
 from harness.cluster.view import DatabaseCopy
 from harness.procedures.advice_tags import (
@@ -191,11 +191,11 @@ def _detect_manual_change(
 
 
 def _database_row(view: ClusterView, database: Database) -> DatabaseRow:
-    standing = Forecast.from_view(view).standing(database)
+    standing = Standing(health.member_hosts(view, database), health.storing_hosts(view, database))
     pair = view.leader(database)
     ids = sorted({status.cluster_id[:4] for _, status in view.statuses(database) if status.cluster_id})
     entries = pair[1].servers if pair else ()
-    matched = [entry.match_index for entry in entries if not entry.is_self and entry.match_index is not None]
+    matched = [entry.match_index for entry in entries if entry.match_index is not None]
     return DatabaseRow(
         name=database.value,
         cluster_id="+".join(ids) or "unknown",

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, MemberStatus, Report, health
 from harness.cluster.exec_errors import is_container_stopped
-from harness.cluster.forecast import Forecast
+from harness.cluster.forecast import Standing
 from harness.procedures.diagnosis.conditions.access import is_heard_by_leader
 from harness.procedures.diagnosis.conditions.majority import LeaderlessReason, diagnose_leaderless
 from harness.procedures.diagnosis.servers import configured_servers, is_missing_from_input
@@ -24,7 +24,7 @@ class DatabaseHealth:
     Attributes:
         members: The number of servers in the Raft configuration.
         stale_members: The number of members that are not expected to return.
-        live_voters: The number of members that follow the leader, or that are running if there is no leader.
+        live_voters: The number of members that keep up with the leader, or that are running if there is no leader.
         tolerated_failures: The number of further failures that the database survives. It is 0 without quorum.
         has_quorum: Whether there is a leader, and a majority of the members is live.
         leader: The leader's node and four-digit server ID, if a leader was queried.
@@ -49,7 +49,7 @@ class DatabaseHealth:
 
 def measure_database(view: ClusterView, database: Database) -> DatabaseHealth:
     """Return the measurements of ``database``. A server that could not be queried counts as neither live nor down."""
-    standing = Forecast.from_view(view).standing(database)
+    standing = Standing(health.member_hosts(view, database), health.storing_hosts(view, database))
     members = len(standing.members) or None
     if _may_have_unqueried_leader(view, database):
         return DatabaseHealth(database, members)
@@ -127,6 +127,5 @@ def _count_stale_members(view: ClusterView, database: Database) -> int:
 
 
 def _log_lag(leader: MemberStatus) -> int | None:
-    followers = [entry for entry in leader.servers if not entry.is_self]
-    lags = [leader.log_end - 1 - entry.match_index for entry in followers if entry.match_index is not None]
-    return max(lags, default=0) if len(lags) == len(followers) else None
+    lags = [leader.log_end - 1 - entry.match_index for entry in leader.servers if entry.match_index is not None]
+    return max(lags, default=0) if len(lags) == len(leader.servers) else None

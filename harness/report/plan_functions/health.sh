@@ -104,7 +104,7 @@ read_raft() (
             (follows[peer] in rival) == 0)
           bad(who " does not follow the leader")
         if (count[peer] != total) bad(who " has an outdated member list")
-        if (last[leader] - match_index[leader, peer] > 16 && peer != leader)
+        if (last[leader] - match_index[leader, peer] > 16)
           bad(who " lags behind the leader")
         for (k = 1; k <= total; k++) {
           if (is_ignored(hosts[k])) continue
