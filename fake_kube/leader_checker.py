@@ -139,6 +139,8 @@ class LeaderChecker:
 
     def _has_integrity_check(self, pod: Pod) -> bool:
         """Return whether the checker in ``pod`` can delete a database. No other behavior follows the image."""
+        if not pod.template.more:  # The pod has the image that was installed.
+            return self._profile.integrity_check
         image = str(pod.item["spec"]["containers"][0].get("image", ""))
         return image_has_integrity_check(image, default=self._profile.integrity_check)
 

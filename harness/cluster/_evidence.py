@@ -7,12 +7,19 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from harness.cluster._log_lines import Message, Severity
+from harness.cluster._log_lines import Message, Severity, Subject
 
 RECENT_SECONDS = 300.0
 """The age up to which a message counts as recent."""
 FAILING_POD_SECONDS = 3 * RECENT_SECONDS
 """The age up to which a server log may explain why its pod is not Ready. It exceeds the longest restart backoff."""
+
+START_SECONDS = 120.0
+"""The time that a running container may take to become Ready before its output counts as the cause of a failure."""
+PROBE_SECONDS = 60.0
+"""The time from a fault until failed readiness probes mark the pod as not Ready."""
+MIN_LOOP_RESTARTS = 3
+"""The number of restarts after which a pod is not expected to start at its next attempt."""
 
 CERTIFICATE_FILES = ("/var/run/tls/cert", "/var/run/tls/cacert")
 """The certificates of the server and of its CA in an ovn-central container. The private key is a separate file."""
@@ -72,11 +79,30 @@ def is_old(age: float | None, ready_for: float | None = None, limit: float = REC
     return age is not None and (age > limit or (ready_for is not None and age > ready_for))
 
 
+def is_before_failure(age: float | None, unready_for: float | None) -> bool:
+    """Return whether a line in the server log of a pod that is not Ready is too old to explain that state."""
+    limit = FAILING_POD_SECONDS if unready_for is None else min(unready_for + PROBE_SECONDS, FAILING_POD_SECONDS)
+    return is_old(age, limit=limit)
+
+
+def is_unrelated_to_start(message: Message, unready_for: float | None, restarts: int, *, is_running: bool) -> bool:
+    """Return whether a line of a container's output cannot explain why its pod is not Ready.
+
+    The output has no times, and includes that of the previous container, which may have been Ready for weeks.
+    """
+    if not is_running or (message.finding_id and message.severity >= Severity.WARNING):
+        return False
+    if unready_for is not None and unready_for < START_SECONDS and restarts < MIN_LOOP_RESTARTS:
+        return True
+    return message.subject is Subject.LEADER_CHECKER and restarts < MIN_LOOP_RESTARTS
+
+
 def drop_repetitions(evidence: Iterable[Evidence]) -> tuple[Evidence, ...]:
     """Return the abnormal items of ``evidence``. Of a message that a pod repeats, keep the most recent occurrence."""
-    latest: dict[tuple[str, Severity, str], Evidence] = {}
+    latest: dict[tuple[object, ...], Evidence] = {}
     for item in evidence:
-        key = item.pod, item.message.severity, re.sub(r"\d+", "", item.message.text)
+        message = item.message
+        key = item.pod, message.severity, message.peer, message.pause_ms, re.sub(r"\d+", "", message.text)
         is_superseded = key in latest and latest[key].is_recent and not item.is_recent
         if item.message.severity > Severity.NORMAL and not is_superseded:
             latest.pop(key, None)

@@ -1,15 +1,20 @@
-"""Rate the lines that ovn-central and its servers log.
+"""Parse the lines that ovn-central and its servers log.
 
-The patterns describe what a healthy pod prints. Every other line is abnormal by default, so a fault does not need its
-own pattern to be reported. :data:`MEANINGS` only adds an explanation to well-known lines.
+:mod:`._log_severity` rates each line, so a fault does not need its own pattern to be reported. :data:`MEANINGS` only
+adds an explanation to well-known lines.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from datetime import datetime
-from enum import IntEnum
+from enum import Enum, auto
+from itertools import pairwise
 from typing import NamedTuple
+
+from harness.cluster._log_severity import CERTIFICATE_ERROR, LEVEL, is_northd_line, rate_line
+from harness.cluster._log_severity import Severity as Severity  # noqa: PLC0414
 
 MAX_LINE_LENGTH = 2000
 """The maximum number of characters of a line that are inspected."""
@@ -19,24 +24,25 @@ MAX_QUOTE_LENGTH = 400
 CERTIFICATE_EXPIRED = "certificate-expired"
 
 
-class Severity(IntEnum):
-    """The degree to which a message indicates a fault."""
+class Subject(Enum):
+    """The component that a message is about."""
 
-    NORMAL = 0
-    """A normal start or normal operation produces the message."""
-    TRANSIENT = 1
-    """Elections, restarts and membership changes produce the message. The Raft status shows whether it matters."""
-    WARNING = 2
-    """The message is abnormal, but does not state that something has failed."""
-    ERROR = 3
-    """The message is a known fault, or the program reports it as an error."""
+    SERVER = auto()
+    """A database server, its container or its pod."""
+    INCOMING_HANDSHAKE = auto()
+    """A rejected certificate in a connection from a peer, which may be a member or a client."""
+    LEADER_CHECKER = auto()
+    """The leader checker, which runs only after the servers have started."""
+    OVNSWAP = auto()
+    """A query by ovnswap that has failed."""
 
 
 class Message(NamedTuple):
     """A log line, or a reason that Kubernetes gives for the state of a pod.
 
     ``at`` is its time in seconds, or None if unknown. If the message is well known, ``meaning`` explains it and
-    ``finding_id`` is the ID for ``ovnswap explain``.
+    ``finding_id`` is the ID for ``ovnswap explain``. ``peer`` is the other host of a failed TLS handshake, or "" if
+    unknown. ``pause_ms`` is the time for which a database server reports that it was blocked.
     """
 
     text: str
@@ -44,6 +50,9 @@ class Message(NamedTuple):
     at: float | None = None
     meaning: str = ""
     finding_id: str = ""
+    subject: Subject = Subject.SERVER
+    peer: str = ""
+    pause_ms: int = 0
 
 
 MEANINGS = (
@@ -83,7 +92,7 @@ MEANINGS = (
         "second-cluster",
     ),
     (("certificate expired",), "a TLS certificate has expired, so new connections fail", CERTIFICATE_EXPIRED),
-    (("certificate verify failed",), "servers rejected each other's certificates", "tls-rotation"),
+    (("certificate verify failed",), "a server rejected the certificate of a peer", "tls-rotation"),
     (
         ("failed to load client certificates", "must be configured to use SSL"),
         "a server cannot load its certificates, because the Secret kube-ovn-tls is missing or not mounted",
@@ -123,96 +132,57 @@ _TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)"
 _RUNTIME_PREFIX = re.compile(rf"({_TIME})(?: std(?:out|err) [FP])?(?: |$)")
 """The prefix that ``kubectl logs --timestamps`` or the container runtime's log file adds to a line."""
 _OVS_TIME = re.compile(rf"({_TIME})\|")
-_LEVEL = re.compile(
-    r"\|\d+\|[^|\s]+\|(?P<ovs>EMER|ERR|WARN|INFO|DBG)\||^(?P<klog>[IWEF])\d{4} [\d:.]+ +\d+ \S+\.go:\d+\]"
-)
-"""The level of a line in the log format of OVS, or in that of Kube-OVN's Go programs."""
-_LEVEL_SEVERITY = {
-    **dict.fromkeys(("DBG", "INFO", "I"), Severity.NORMAL),
-    **dict.fromkeys(("WARN", "W"), Severity.WARNING),
-    **dict.fromkeys(("ERR", "EMER", "E", "F"), Severity.ERROR),
-}
-
-_NORMAL_START = re.compile(
-    r"""
-    (?:\*\ )?(?:
-        (?:ovn[\w-]+|OVN\ \w+\ DB)\ is\ (?:not\ |already\ )?running(?:\ with\ pid\ \d+)?
-        | (?:Starting|Exiting|Killing)\ ov[\w-]+(?:\ \(\d+\))?
-        | Waiting\ for\ OVN_\w+\ to\ come\ up
-        | (?:Creating\ (?:empty|cluster)\ database|Backing\ up\ database\ to|Compacting\ database)\ ?\S*
-        | Joining\ \S+\ to\ cluster
-        | (?:Upgrading\ database|Converting\ database\ schema).*
-    )\.?
-    | [A-Z_]+\ is\ set\ to.*
-    | (?:local\ address|remote\ addresses):.*
-    | (?:setting\ )?ovn\ \w+\ (?:global\ )?option\ version_compatibility\ .*
-    | \[\{"uuid":.* | [\[\]{},]+ | "\w+":\ .*  # The result of ovsdb-tool transact, and the saved Raft header.
-    | [\da-fA-F]*[.:][\da-fA-F.:]+  # start-db.sh prints the pod's address when it finds it in NODE_IPS.
-    | \++\ .*  # A command that a shell traces.
-    | Defaulted\ container\ .* | Found\ \d+\ pods,\ using\ .* | ==>\ .*\ <== | -+ | \.{3}
-    """,
-    re.VERBOSE,
-)
-"""The lines without a level that start-db.sh, ovn-ctl, kubectl and tail print when nothing is wrong."""
-
-# collect.sh keeps these phrases when it redacts a log. If you change them, update its list too.
-_TRANSIENT = re.compile(
-    r"Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|"
-    r"connection (dropped|attempt failed|refused|close)|database connection failed|failed to connect to|"
-    r"no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|"
-    r"(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|"
-    r"ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|"
-    r"no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|"
-    r"from ephemeral to persistent|database needs upgrade|previous terminated container"
-)
-"""Phrases that show a closed connection, an election, a stopping process, or a server that is starting or joining."""
-_STATISTICS = re.compile(r"\|(?:timeval|coverage|memory)\|WARN\|")
-"""The warnings that follow a slow poll interval."""
-_STALE_DESCRIPTOR = re.compile(r"\(log_fsync\d+\)\|WARN\|fsync failed \((?:Bad file descriptor|Invalid argument)\)")
-"""A harmless race in a compaction, which closes the old file before it stops the thread that syncs it.
-
-See ``ovsdb_log_replace_commit`` in ovsdb/log.c. A failing disk causes other errors.
-"""
-_FAILURE = re.compile(
-    r"\b(?:error|fail(?:ed|ure)|fatal|panic|denied|cannot|killed|aborted|core dumped|segmentation fault)\b",
-    re.IGNORECASE,
-)
-"""Words with which a line that has no level reports an error."""
+_PAUSE = re.compile(r"Unreasonably long (\d{1,12})ms poll interval")
+_FAILED_CONNECTION = re.compile(r"\|(?:jsonrpc|reconnect)\|WARN\|ssl:\[?([\da-fA-F.:]+?)\]?:\d+: ")
+_MAX_PEER_DELAY = 1.0
+"""The seconds within which a server logs the peer's address after a failed handshake."""
 
 
 def has_log_level(line: str) -> bool:
     """Return whether ``line`` has the log format of OVS or of Kube-OVN's Go programs."""
-    return _LEVEL.search(_RUNTIME_PREFIX.sub("", line[:MAX_LINE_LENGTH].strip(), count=1)) is not None
+    return LEVEL.search(_RUNTIME_PREFIX.sub("", line[:MAX_LINE_LENGTH].strip(), count=1)) is not None
 
 
-def parse_log_line(line: str) -> Message:
+def parse_log_line(line: str, *, is_northd: bool = False) -> Message:
     """Return the severity, the Unix time and any known meaning of a log line.
 
     The time of a Go program's line is only known from a prefix, because its own timestamp has no year or time zone.
+    ``is_northd`` means that the line is from the log of ovn-northd.
     """
     text, timestamp = line[:MAX_LINE_LENGTH].strip(), ""
     if (prefix := _RUNTIME_PREFIX.match(text)) is not None:
         text, timestamp = text[prefix.end() :].strip(), prefix[1]
     if (own := _OVS_TIME.search(text)) is not None:
         timestamp = timestamp or own[1]
-    at = _parse_time(timestamp)
+    level = LEVEL.search(text)
+    is_northd = is_northd or is_northd_line(level)
+    message = Message(shorten(text), rate_line(text, is_northd=is_northd), _parse_time(timestamp))
+    if level is not None and level["klog"] in ("W", "E"):
+        message = message._replace(subject=Subject.LEADER_CHECKER)
+    elif not is_northd and "|SSL_accept: " in text and CERTIFICATE_ERROR.search(text):
+        message = message._replace(subject=Subject.INCOMING_HANDSHAKE)
+    elif not is_northd and (pause := _PAUSE.search(text)) is not None:
+        message = message._replace(pause_ms=int(pause[1]))
     for phrases, meaning, finding_id in MEANINGS:
         if any(phrase in text for phrase in phrases):
-            return Message(shorten(text), _MAX_SEVERITY.get(finding_id, Severity.ERROR), at, meaning, finding_id)
-    return Message(shorten(text), _rate(text), at)
+            # The leader checker warns about a second leader while it waits to see whether that one stays.
+            is_limited = is_northd or (level is not None and level["klog"] == "W")
+            severity = _MAX_SEVERITY.get(finding_id, Severity.WARNING if is_limited else Severity.ERROR)
+            return message._replace(severity=severity, meaning=meaning, finding_id=finding_id)
+    if message.severity is Severity.ERROR and CERTIFICATE_ERROR.search(text):
+        return message._replace(meaning="a peer rejected this server's certificate", finding_id="tls-rotation")
+    return message
 
 
-def _rate(text: str) -> Severity:
-    if (level := _LEVEL.search(text)) is not None:
-        severity = _LEVEL_SEVERITY[level["ovs"] or level["klog"]]
-    elif not text or _NORMAL_START.fullmatch(text):
-        severity = Severity.NORMAL
-    else:
-        severity = Severity.ERROR if _FAILURE.search(text) else Severity.WARNING
-    is_fatal = level is not None and (level["ovs"] == "EMER" or level["klog"] == "F")
-    if not is_fatal and any(pattern.search(text) for pattern in (_TRANSIENT, _STATISTICS, _STALE_DESCRIPTOR)):
-        return min(severity, Severity.TRANSIENT)
-    return severity
+def add_handshake_peers(messages: Sequence[Message]) -> list[Message]:
+    """Return the consecutive lines of one log with the peer of each failed handshake, which the next line names."""
+    named = list(messages)
+    for index, (message, following) in enumerate(pairwise(messages)):
+        connection = _FAILED_CONNECTION.search(following.text) if "|stream_ssl|" in message.text else None
+        delay = following.at - message.at if message.at is not None and following.at is not None else 0.0
+        if connection is not None and 0 <= delay <= _MAX_PEER_DELAY:
+            named[index] = message._replace(peer=connection[1])
+    return named
 
 
 def _parse_time(timestamp: str) -> float | None:
@@ -230,5 +200,5 @@ def shorten(text: str) -> str:
 
 def without_header(text: str) -> str:
     """Return a log line without its timestamp and sequence number, so that lines of different pods can be compared."""
-    level = _LEVEL.search(text)
+    level = LEVEL.search(text)
     return text if level is None else text[level.end() :]

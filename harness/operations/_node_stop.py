@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
+from harness.cluster._acceptance import Acceptance
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import Locked
 from harness.operations import connection
@@ -23,7 +24,9 @@ LOCK = "LOCK"
 _OVERLAP = "two members could go down at the same time"
 
 
-def check_cluster_stop(executor: KubernetesExecutor, names: Sequence[str]) -> list[Check]:
+def check_cluster_stop(
+    executor: KubernetesExecutor, names: Sequence[str], accepted: tuple[Acceptance, ...] = ()
+) -> list[Check]:
     """Return the checks for stopping the nodes ``names`` now. This changes nothing."""
     view = executor.view()
     members = _member_names(view, names)
@@ -32,11 +35,13 @@ def check_cluster_stop(executor: KubernetesExecutor, names: Sequence[str]) -> li
     lock = _check_lock(executor, view, members)
     if lock.verdict != OK:
         return [lock]
-    checks = check_live_stop(executor, names, partial(_verify_files, executor))
+    checks = check_live_stop(executor, names, partial(_verify_files, executor, accepted))
     return [_check_lock(executor, executor.view(), members), *checks]  # The lock may have been taken in the meantime.
 
 
-def prepare_cluster_stop(executor: KubernetesExecutor, names: Sequence[str], hold_seconds: int) -> list[Check]:
+def prepare_cluster_stop(
+    executor: KubernetesExecutor, names: Sequence[str], hold_seconds: int, accepted: tuple[Acceptance, ...] = ()
+) -> list[Check]:
     """Reserve the lock for the nodes ``names`` and move the leaderships off them, if they may stop.
 
     The checks are repeated under the lock, because another caller may have stopped a node since the first check. The
@@ -44,7 +49,7 @@ def prepare_cluster_stop(executor: KubernetesExecutor, names: Sequence[str], hol
     """
     from harness.executors.kube._reservation import StopReservation
 
-    checks = check_cluster_stop(executor, names)
+    checks = check_cluster_stop(executor, names, accepted)
     members = _member_names(executor.view(), names)
     if not is_allowed(checks) or not members:
         return checks
@@ -54,7 +59,7 @@ def prepare_cluster_stop(executor: KubernetesExecutor, names: Sequence[str], hol
     except Locked as error:
         return [Check(LOCK, REFUSED, error.seen, _OVERLAP, error.todo)]
     executor.lock = reservation
-    checks = prepare_stop(executor, names, partial(_verify_files, executor))
+    checks = prepare_stop(executor, names, partial(_verify_files, executor, accepted))
     if not is_allowed(checks):
         return checks
     reservation.grant()
@@ -69,10 +74,10 @@ def _member_names(view: ClusterView, names: Sequence[str]) -> tuple[str, ...]:
     return tuple(node.name for node in select_members(view, resolve_nodes(view, names)))
 
 
-def _verify_files(executor: KubernetesExecutor, view: ClusterView) -> ClusterView:
+def _verify_files(executor: KubernetesExecutor, accepted: tuple[Acceptance, ...], view: ClusterView) -> ClusterView:
     executor.verify_files(view)
     # Reading the files can take minutes, so the earlier view is outdated.
-    return add_evidence(executor, executor.view())
+    return add_evidence(executor, executor.view(), accepted=accepted)
 
 
 def _check_lock(executor: KubernetesExecutor, view: ClusterView, members: tuple[str, ...]) -> Check:

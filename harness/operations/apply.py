@@ -151,6 +151,8 @@ class LockedCluster:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
         record = replace(create_run_record(settings, plan, view), back=back)
         journal.run_fields = {**record.as_dict(), "cluster": executor.installation.uid, "plan": plan.as_dict()}
+        if settings.accepted:
+            journal.run_fields["accepted"] = [str(item) for item in settings.accepted]
         earlier_runs = self.lock.runs
         if not plan.refusals:
             self.lock.save_record(record)
@@ -240,7 +242,8 @@ class LockedCluster:
             # new writes can cause a false failure. Plan a second time in that case.
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
-                view = with_backups(add_evidence(self.executor, view, has_started=has_started), self.lock.runs)
+                view = add_evidence(self.executor, view, has_started=has_started, accepted=self._settings.accepted)
+                view = with_backups(view, self.lock.runs)
                 uid, pace = self.executor.installation.uid, self._settings.pace
                 plan = replan(request, saved_plan, view, files, uid, pace=pace, has_started=has_started)
                 if all(check.id != "LAST-COPY" for check in plan.refusals):

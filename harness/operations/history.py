@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
+from harness.cluster._acceptance import Acceptance
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
@@ -68,14 +69,16 @@ def resume_advice(record: RunRecord) -> str:
     return f"to resume: ovnswap resume{option}{rollback}"
 
 
-def inspect_cluster(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
+def inspect_cluster(
+    executor: KubernetesExecutor, accepted: tuple[Acceptance, ...] = ()
+) -> tuple[ClusterView, dict[str, NodeFiles]]:
     """Return a view of the cluster that includes its recorded backups, and the files on its nodes."""
     view = executor.view()
     files = connection.inspect_files(executor, view)
     if any(copies_ahead(view, database, all_copies(view, files)) for database in DATABASES):
         # A file appears to be ahead of the leader. The files were read later than the view, so refresh the view.
         view = executor.view()
-    return with_backups(add_evidence(executor, view), connection.read_lock(executor)[1]), files
+    return with_backups(add_evidence(executor, view, accepted=accepted), connection.read_lock(executor)[1]), files
 
 
 def find_unread_logs(view: ClusterView) -> list[str]:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import platformdirs
 
+from harness.cluster._acceptance import Acceptance
 from harness.operations.stop_control import StopConditions
 from harness.runner import Pace
 
@@ -50,6 +51,8 @@ class RunSettings:
     """The command line or program that started the run, as shown by ``ovnswap history``."""
     run_id: str = ""
     """The ID in the journal and the lock. By default, each run gets a new one."""
+    accepted: tuple[Acceptance, ...] = ()
+    """The values of ``--accept-finding``. The journal records them."""
 
     def with_run_id(self) -> RunSettings:
         """Return these settings, with a newly generated ``run_id`` if none is set."""

@@ -21,6 +21,7 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
+from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput
@@ -159,7 +160,8 @@ def _check_restart(view: ClusterView, node: Node, slow_hosts: frozenset[str]) ->
     if obstacle is None and node.address in slow_hosts:
         obstacle = f"{node.name} acknowledges writes slowly or not at all", "check its disk space and its network"
     if obstacle is None:
-        seen = f"{node.name} can start again: its files are intact, and NODE_IPS lists {node.address}"
+        files = "accepted" if Acceptance(FILE_NOT_VERIFIED, node.name) in view.accepted else "intact"
+        seen = f"{node.name} can start again: its files are {files}, and NODE_IPS lists {node.address}"
         return Check(RESTART, OK, seen, hosts=(node.address,))
     why = "the member might not start again, and the cluster would stay less fault tolerant"
     return Check(RESTART, REFUSED, obstacle[0], why, obstacle[1], hosts=(node.address,))
@@ -179,8 +181,10 @@ def _find_file_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
         if (report.status.storage or "ok").strip() != "ok":
             return f"the {database} file on {node.name} is not intact: {report.status.storage}", "run ovnswap status"
     for symptom in view.symptoms:
-        if symptom.kind is SymptomKind.UNVERIFIED_FILE and symptom.node == node.name:
-            return f"failed to verify the {symptom.database} file on {node.name}", "ovnswap explain file-not-verified"
+        is_unverified = symptom.kind is SymptomKind.UNVERIFIED_FILE and symptom.node == node.name
+        if is_unverified and (acceptance := Acceptance(FILE_NOT_VERIFIED, node.name)) not in view.accepted:
+            todo = f"check a copy of the file (ovnswap explain {FILE_NOT_VERIFIED}), then add {acceptance.option}"
+            return f"failed to verify the {symptom.database} file on {node.name}", todo
     return None
 
 

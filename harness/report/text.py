@@ -7,9 +7,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
+from harness.cluster._acceptance import RECENT_ERROR
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.procedures.diagnosis._failing_pods import UNKNOWN_CAUSE, Cause, Quote
-from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_UNKNOWN, POSSIBLE_ERROR, RECENT_ERROR
+from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
 from harness.procedures.plan import API_VERSION
@@ -28,12 +29,14 @@ MAX_UNINVOLVED_NODES = 20
 STORAGE_NOT_QUERIED = "storage-not-asked"
 CONDITIONS = {
     "not-understood": ("the unrecognized input is harmless", "part of the input was not recognized; see the warning"),
+    LOGS_NOT_READ: ("the server logs show no fault", "ovnswap failed to read them"),
     POSSIBLE_ERROR: ("the quoted messages are harmless", "a log or a pod has abnormal messages; see the warning"),
     STORAGE_NOT_QUERIED: ("every server's storage is healthy", "the input does not include storage status"),
 }
 """The findings that make the verdict "safe to work" conditional, as finding ID -> (condition, explanation)."""
 _GO_CONDITIONS = {
     **dict.fromkeys((POSSIBLE_ERROR, RECENT_ERROR, "northd-failure"), "if the reported errors are harmless"),
+    LOGS_NOT_READ: "if the server logs show no fault",
     CERTIFICATE_UNKNOWN: "if the TLS certificates are valid",
 }
 """The warnings that make the verdict GO conditional, as finding ID -> condition."""

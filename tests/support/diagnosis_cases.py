@@ -18,8 +18,8 @@ from harness.cluster import (
     Report,
     ServerEntry,
 )
-from harness.cluster._evidence import Certificate, Evidence
-from harness.cluster._log_lines import parse_log_line
+from harness.cluster._evidence import Certificate, ChainCheck, Evidence
+from harness.cluster._log_lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.addresses import raft_address
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
@@ -62,6 +62,16 @@ def with_log_line(line: str, age: float | None) -> Situation:
     pod = view.central_pod(C)
     assert pod is not None
     return replace(view, evidence=(Evidence(parse_log_line(line), pod.name, "log.txt, line 2", age),)), {}
+
+
+def with_exec_error(subject: Subject) -> Situation:
+    cluster = healthy(3)
+    message = Message("timed out after 20 s", Severity.WARNING, subject=subject)
+    return replace(cluster.view(), evidence=(Evidence(message, cluster.pod_on(C).name, "exec"),)), {}
+
+
+def with_chain(error: str) -> Situation:
+    return replace(healthy(3).view(), chains=(ChainCheck("", "a node", error),)), {}
 
 
 def with_certificate(seconds_left: float) -> Situation:
@@ -424,6 +434,8 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "file-check-failed": lambda: with_rejected_file(C),
     "second-network": lambda: with_symptom(SymptomKind.SECOND_NETWORK, unsupported_cluster()),
     "certificate-expired": lambda: with_certificate(-5),
+    "certificate-invalid": lambda: with_chain("unable to get local issuer certificate"),
+    "logs-not-read": lambda: with_exec_error(Subject.OVNSWAP),
     "recent-error": lambda: with_log_line("ovsdb-server: fsync failed", 20),
     "possible-error": lambda: with_log_line("ovsdb-server: fsync failed", None),
     "northd-failure": lambda: with_symptom(SymptomKind.NORTHD_FAILURE),
@@ -530,6 +542,8 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "file-check-failed": (lambda: with_symptom(SymptomKind.UNVERIFIED_FILE), "file-not-verified"),
     "second-network": (lambda: situation(unsupported_cluster()), "unsupported-mode"),
     "certificate-expired": (lambda: with_certificate(86_400), ""),
+    "certificate-invalid": (lambda: with_chain("certificate has expired"), "certificate-expired"),
+    "logs-not-read": (lambda: with_exec_error(Subject.SERVER), "possible-error"),
     "unfinished-upgrade": (lambda: upgraded("v1.13.15"), ""),
     "recent-error": (lambda: with_log_line("ovsdb-server: fsync failed", None), "possible-error"),
     "possible-error": (lambda: with_log_line("ovsdb-client: receive failed (Connection reset by peer)", 20), ""),

@@ -14,18 +14,21 @@ from harness.addons.pasted.kubectl_tables import PodRow
 from harness.addons.pasted.outage_facts import is_log_command, is_runtime_log_command, split_by_pod
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import CENTRAL
+from harness.cluster._certificates import parse_bundle_digest, parse_chain_check
 from harness.cluster._evidence import (
-    FAILING_POD_SECONDS,
     Certificate,
     ChainCheck,
     Evidence,
     drop_repetitions,
+    is_before_failure,
     is_old,
+    is_unrelated_to_start,
     parse_certificate,
 )
-from harness.cluster._log_lines import Message, Severity, has_log_level, parse_log_line
+from harness.cluster._log_lines import Message, Severity, add_handshake_peers, has_log_level, parse_log_line
 
 _CERTIFICATE_COMMAND = re.compile(r"/var/run/tls/|kube-ovn-tls")
+_VERIFY_ERROR = re.compile(r"error (?:\d+ at \d+ depth lookup|\S+: verification failed)")
 _SERVER_LOG_FILE = re.compile(r"(?:ovsdb-server-\S*|ovn-northd)\.log")
 _PROGRAM_ERROR = re.compile(r"ovsdb-server: |ovn-northd: |/kube-ovn/\S+: line \d+: |/usr/share/\S+: line \d+: ")
 """The start of a line that is known to come from ovn-central's log, even if the input does not show the command."""
@@ -68,7 +71,8 @@ class EvidenceFinder:
     """A collector of the evidence in all inputs. Ages are computed last, because any input may show the time."""
 
     _found: list[_Found] = field(default_factory=list)
-    _certificate_outputs: list[CommandSection] = field(default_factory=list)
+    _certificate_outputs: list[tuple[CommandSection, str]] = field(default_factory=list)
+    """The output of each command that reads a certificate, with the name of its pod."""
     _times: list[float] = field(default_factory=list)
 
     def read(self, section: CommandSection, command: ParsedCommand) -> None:
@@ -77,7 +81,7 @@ class EvidenceFinder:
         if section.command and section.at is not None:
             self._times.append(section.at)
         if _CERTIFICATE_COMMAND.search(section.command):
-            self._certificate_outputs.append(section)
+            self._certificate_outputs.append((section, command.pod))
         for item in find_described_messages(section, command):
             origin = _Origin.EVENT if item.is_event else _Origin.KUBERNETES
             self._found.append(_Found(item.message, section.source(item.line), item.pod, origin))
@@ -110,14 +114,32 @@ class EvidenceFinder:
             elif item.message.severity >= Severity.WARNING:
                 old.append((item.source, item.message))
         rated = frozenset((item.source.name, item.source.line) for item in found)
-        return ResolvedEvidence(drop_repetitions(current), tuple(old), self._parse_certificates(now), rated)
+        chains = self._parse_chains()
+        for section, _ in self._certificate_outputs:
+            rated |= {(section.name, number) for number, line in section.lines() if _VERIFY_ERROR.match(line)}
+        dates = self._parse_certificates(now, has_chains=bool(chains))
+        return ResolvedEvidence(drop_repetitions(current), tuple(old), dates, rated, chains)
 
-    def _parse_certificates(self, now: float | None) -> tuple[Certificate, ...]:
-        """Return the certificates. The last output of a repeated command takes precedence, as after a renewal."""
+    def _parse_chains(self) -> tuple[ChainCheck, ...]:
+        """Return the results of ``openssl verify``. The last result of a pod takes precedence, as after a renewal."""
+        chains, digests = {}, {}
+        for section, pod in self._certificate_outputs:
+            digests[pod] = parse_bundle_digest(section.text) or digests.get(pod, "")
+            is_future = "-attime" in section.command
+            if (chain := parse_chain_check(section.text, pod, str(section.source()), is_future=is_future)) is not None:
+                chains[pod, is_future] = chain
+        return tuple(chain._replace(bundle=digests[chain.pod] if chain.pod else "") for chain in chains.values())
+
+    def _parse_certificates(self, now: float | None, *, has_chains: bool) -> tuple[Certificate, ...]:
+        """Return the certificates. The last output of a repeated command takes precedence, as after a renewal.
+
+        The date of a CA bundle is only that of its first certificate, so a verified chain supersedes it.
+        """
         present = max(now or 0.0, time.time())  # The change takes place now, even if the input is older.
         by_command = {
             section.command: certificate
-            for section in self._certificate_outputs
+            for section, _ in self._certificate_outputs
+            if not (has_chains and "cacert" in section.command)
             if (certificate := parse_certificate(section.text, str(section.source()), present)) is not None
         }
         return tuple(by_command.values())
@@ -126,12 +148,16 @@ class EvidenceFinder:
 def _is_known_to_be_old(item: _Found, now: float | None, row: PodRow | None) -> bool:
     """Return whether ``item`` is old. Without the current time, its log's newest line gives a minimum age."""
     reference = now if now is not None else item.newest
-    if item.message.at is None or reference is None:
-        return False
-    age = reference - item.message.at
+    age = reference - item.message.at if reference is not None and item.message.at is not None else None
     if row is not None and not row.pod.ready:
-        # The last container's output and termination explain a failing pod, however long ago it stopped.
-        return item.origin is _Origin.LOG_FILE and is_old(age, limit=FAILING_POD_SECONDS)
+        pod = row.pod
+        unready_for = now - pod.unready_since if now is not None and pod.unready_since is not None else None
+        if item.origin is _Origin.CONTAINER_LOG:
+            return is_unrelated_to_start(item.message, unready_for, pod.restarts, is_running=not pod.reason)
+        # The last termination explains a failing pod, however long ago it happened.
+        return item.origin is _Origin.LOG_FILE and is_before_failure(age, unready_for)
+    if age is None or reference is None:
+        return False
     since = row.pod.ready_since if row is not None and row.since_1970 else None
     # A termination always precedes the time at which its pod became Ready again.
     return is_old(age, reference - since if since is not None and item.origin is not _Origin.KUBERNETES else None)
@@ -140,12 +166,14 @@ def _is_known_to_be_old(item: _Found, now: float | None, row: PodRow | None) -> 
 def _read_log(section: CommandSection, command: ParsedCommand) -> Iterator[_Found]:
     """Yield the lines of ``section`` that come from ovn-central, and well-known fault lines from any other log."""
     is_file = _SERVER_LOG_FILE.search(section.command) is not None
+    is_northd = "ovn-northd.log" in section.command and "ovsdb-server" not in section.command
     is_own_log = is_file or is_log_command(section.command)
     may_be_own_log = is_own_log or not section.command or is_runtime_log_command(section.command)
     origin = _Origin.LOG_FILE if is_file or not is_own_log else _Origin.CONTAINER_LOG
     for pod, lines in split_by_pod(section, command).items():
         candidates = lines if is_own_log else [(number, line) for number, line in lines if _may_be_log_line(line)]
-        messages = [(number, parse_log_line(line)) for number, line in candidates]
+        parsed = add_handshake_peers([parse_log_line(line, is_northd=is_northd) for _, line in candidates])
+        messages = [(number, message) for (number, _), message in zip(candidates, parsed, strict=True)]
         newest = max((message.at for _, message in messages if message.at is not None), default=None)
         for number, message in messages:
             if may_be_own_log or (message.finding_id and message.severity >= Severity.WARNING):

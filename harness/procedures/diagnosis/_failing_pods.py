@@ -6,11 +6,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, ClusterView, Pod
-from harness.cluster._evidence import Evidence
-from harness.cluster._log_lines import Severity, without_header
+from harness.cluster._evidence import MIN_LOOP_RESTARTS, Evidence
+from harness.cluster._log_lines import Message, Severity, Subject, without_header
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import Advice, OutputRequest, request_output
 from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis._log_context import rate_evidence
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.util.phrases import join_names
 from harness.util.quoting import word
@@ -25,8 +26,6 @@ _GENERAL_FINDINGS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS")
 """The IDs of the findings which state that servers are down, but not why."""
 _MEMBERSHIP_CAUSES = ("damaged-file", "kicked-server", "not-in-node-ips", "VERSION", "second-cluster", "GHOST")
 """The finding IDs of the well-known log lines whose cause a plan can fix."""
-_MIN_RESTARTS = 3
-"""The number of restarts after which a pod is not expected to start at its next attempt."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +63,7 @@ def evidence_of(view: ClusterView, pods: Sequence[Pod]) -> list[Evidence]:
     names = {pod.name for pod in pods}
     if pods and not any(pod.ready for pod in view.pods_of(CENTRAL)):
         names.add("")
-    return [item for item in view.evidence if item.pod in names]
+    return [item for item in rate_evidence(view) if item.pod in names and item.message.subject is not Subject.OVNSWAP]
 
 
 def quote(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[str, ...]:
@@ -97,7 +96,7 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
     if check.id not in _GENERAL_FINDINGS or find_tag(check.seen, Cause) is not None:
         return remedy
     pods = [pod for pod in pods if _has_own_problem(view, pod)]
-    messages = [item.message for item in evidence_of(view, pods) if item.message.severity >= Severity.WARNING]
+    messages = [item.message for item in evidence_of(view, pods) if _can_explain_failure(item.message)]
     known = [message for message in messages if message.finding_id]
     if any(message.finding_id in _MEMBERSHIP_CAUSES for message in known):
         return remedy
@@ -109,11 +108,16 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
     return _explain_unknown_cause(view, check, remedy, pods, has_messages=bool(messages), is_guess=is_guess)
 
 
+def _can_explain_failure(message: Message) -> bool:
+    is_about_client = message.subject is Subject.INCOMING_HANDSHAKE and not message.finding_id
+    return message.severity >= Severity.WARNING and not is_about_client
+
+
 def _explain_unknown_cause(
     view: ClusterView, check: Check, remedy: Check, pods: Sequence[Pod], *, has_messages: bool, is_guess: bool
 ) -> Check:
     """Return ``remedy`` for ``pods`` without a well-known message. If it is a guess, suggest investigating instead."""
-    looping = [pod for pod in pods if pod.restarts >= _MIN_RESTARTS]
+    looping = [pod for pod in pods if pod.restarts >= MIN_LOOP_RESTARTS or kubectl.find_failing_init_container(pod)]
     read = {log.node for log in view.logs}
     unread = [pod for pod in looping if pod.node not in read and "" not in read]
     if has_messages or (is_guess and len(unread) < len(looping)):
@@ -160,6 +164,10 @@ def _advise_investigation(view: ClusterView, remedy: Check, pods: Sequence[Pod])
     todo = f"find out why ovn-central does not start on {names}, and do not delete any database files"
     if not any(pod.node for pod in pods):
         todo = "find out why no node accepts the ovn-central pod, and do not delete any database files"
+    if init_container := next(filter(None, map(kubectl.find_failing_init_container, pods)), ""):
+        todo = (
+            f"find out why the init container {init_container} fails on {names}, and do not delete any database files"
+        )
     describe = f"kubectl describe pod {kubectl.kubectl_with_namespace(view)} {word(pods[0].name)}"
     read = {log.node for log in view.logs}
     logs = (kubectl.log(view, pod.node) for pod in pods if pod.node and pod.node not in read and "" not in read)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod
 from harness.cluster.addresses import is_ip
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.steps import command_lines as lines
@@ -78,12 +79,23 @@ def print_directory(view: ClusterView) -> str:
     return f"kubectl get deployment {CENTRAL} {kubectl_with_namespace(view)} -o jsonpath='{path}'  # prints DIRECTORY"
 
 
+def find_failing_init_container(pod: Pod) -> str:
+    """Return the name of the init container that keeps ``pod`` from starting, or "".
+
+    A table of pods does not name it. Kube-OVN has only one, ``hostpath-init``.
+    """
+    is_failing = re.match(r"Init:(?!\d+/)", pod.reason) is not None
+    return pod.init_container or ("hostpath-init" if is_failing else "")
+
+
 def log(view: ClusterView, node: str) -> str:
     """Return a command that prints the end of the ovn-central log on ``node``.
 
     If the pod has restarted and is not Ready, the command prints the log of the previous container.
     """
     pod = view.central_pod(node)
+    if pod is not None and (init_container := find_failing_init_container(pod)):
+        return f"kubectl logs {kubectl_with_namespace(view)} {pod_on(view, node)} -c {word(init_container)} --tail=50"
     previous = " --previous" if pod is not None and pod.restarts and not pod.ready else ""
     return f"kubectl logs {kubectl_with_namespace(view)} {pod_on(view, node)} -c {CENTRAL} --tail=50{previous}"
 

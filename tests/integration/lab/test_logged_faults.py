@@ -58,7 +58,7 @@ def test_status_quotes_unknown_error_of_crashing_pods(tmp_path: Path) -> None:
     [
         ("Invalid argument", Severity.TRANSIENT),
         ("Bad file descriptor", Severity.TRANSIENT),
-        ("Input/output error", Severity.WARNING),
+        ("Input/output error", Severity.ERROR),
     ],
 )
 def test_failed_fsync_is_routine_only_if_compaction_has_closed_file(error: str, severity: Severity) -> None:

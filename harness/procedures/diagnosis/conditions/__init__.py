@@ -4,7 +4,7 @@
 ``docs/internals/development.md`` explains how to add a condition.
 """
 
-from harness.procedures.diagnosis._upgrades import detect_unfinished_upgrade
+from harness.procedures.diagnosis import _upgrades
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
@@ -34,7 +34,8 @@ CATALOGUE: tuple[Condition, ...] = (
         majority.detect_permanent_quorum_loss,
         outside.detect_second_cluster,
     ),
-    *(outage.detect_missing_tls, logged.detect_expired_certificate, outage.detect_all_addresses_changed),
+    *(outage.detect_missing_tls, logged.detect_expired_certificate, logged.detect_invalid_certificate),
+    outage.detect_all_addresses_changed,
     *(
         majority.detect_unreachable_majority,
         majority.detect_unresponsive_database,
@@ -62,7 +63,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.detect_kicked_server, nb_leader.detect_unlisted_nb_leader),
     *(outside.detect_start_without_files, of_plans.detect_unresponsive_member, nodes.detect_member_not_in_node_ips),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
-    *(logged.detect_recent_error, logged.detect_possible_error),
+    *(logged.detect_recent_error, logged.detect_possible_error, logged.detect_unread_logs),
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
     *(of_plans.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
     *(
@@ -80,7 +81,7 @@ CATALOGUE: tuple[Condition, ...] = (
         size.detect_low_memory_limit,
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,
-        detect_unfinished_upgrade,
+        _upgrades.detect_unfinished_upgrade,
         installation.detect_known_ovs_bugs,
     ),
 )

@@ -46,7 +46,7 @@ FORMATS = {
     "OVS warning": SERVER_LOG + "{at}|00412|{module}|WARN|{text}\n",
     "plain text": CONTAINER_LOG + "{at} {text}\n",
 }
-ERROR_FORMATS = [name for name in FORMATS if name not in ("OVS warning", "plain text")]
+ERROR_FORMATS = ("OVS error", "OVS emergency", "shell error")
 
 words = st.text("bcdfghjklmnpqrstvwxz", min_size=4, max_size=9)
 """Made-up words, which no pattern can know."""
