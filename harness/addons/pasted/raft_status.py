@@ -35,6 +35,9 @@ _NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database
 _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
 _CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
 """A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
+_PLUGIN_HEADING = re.compile(r"Database storage on (\S+)")
+"""The heading of the Go plugin's ``db health``, which is followed by the status of nb and then sb (pkg/ko)."""
+_PLUGIN_ERROR = re.compile(r"(?P<name>[\w.-]+) (?P<database>nb|sb) storage is unhealthy: status: (?P<words>\S.*)")
 _HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*)(?: (?P<database>nb|sb))?")
 """Matches the ``pod/NAME`` heading above each server's response, in a shell loop that queries all servers.
 
@@ -122,7 +125,7 @@ def parse_responses(section: CommandSection) -> Iterator[StatusResponse | Storag
 
     Raise :class:`harness.errors.BadInput` if a status is malformed or truncated.
     """
-    named = [*_named_storage(section)]
+    named = [*_named_storage(section), *_plugin_storage(section)]
     yield from named
     if "pod/" in section.text:
         yield from _named_errors(section)
@@ -256,7 +259,9 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
         return
     lines = [(section.source(number), line.strip()) for number, line in section.lines()]
     storage_lines = [(source, match[1]) for source, line in lines if (match := _STORAGE.fullmatch(line)) is not None]
-    if storage and command.database is not None and storage_lines:
+    # Both plugins check both databases, whichever one the command names.
+    checks_both = "dbstatus" in command.words
+    if storage and command.database is not None and storage_lines and not checks_both:
         source, worst = min(storage_lines, key=lambda pair: pair[1] == "ok")
         yield StorageStatus(
             source, command.database, worst, command.pod, command.host, of_anybody=len(storage_lines) > 1
@@ -265,7 +270,7 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
     for source, message in storage_lines:
         # The server is unknown, because the output comes from a loop or its command was not pasted.
         if message.startswith("ovsdb error"):
-            names = mentioned_databases(section.command)
+            names = mentioned_databases("" if checks_both else section.command)
             yield from (
                 StorageStatus(source, db, message, "", "", of_anybody=True) for db in DATABASES if db.value in names
             )
@@ -293,6 +298,31 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
             yield StorageStatus(
                 section.source(number), Database(match["database"]), match["words"], name, name, not name
             )
+
+
+def _plugin_storage(section: CommandSection) -> Iterator[StorageStatus]:
+    """Yield the storage statuses in the output of the Go plugin's ``db health``."""
+    if "Database storage on " not in section.text and "storage is unhealthy" not in section.text:
+        return
+    blocks: list[tuple[str, list[tuple[InputLocation, str]]]] = []
+    errors = []
+    for number, line in section.lines():
+        if (heading := _PLUGIN_HEADING.search(line)) is not None:
+            blocks.append((heading[1], []))
+        elif (error := _PLUGIN_ERROR.search(line)) is not None:
+            errors.append(
+                StorageStatus(section.source(number), Database(error["database"]), error["words"], error[1], "")
+            )
+        elif blocks and (status := _STORAGE.search(line)) is not None:
+            blocks[-1][1].append((section.source(number), status[1].strip()))
+    for pod, statuses in blocks:
+        if len(statuses) == len(DATABASES):
+            pairs = zip(DATABASES, statuses, strict=True)
+            yield from (StorageStatus(source, database, words, pod, "") for database, (source, words) in pairs)
+        elif all(error.pod != pod for error in errors):  # A query failed, so the position does not show the database.
+            damaged = [(source, words) for source, words in statuses if words != "ok"]
+            yield from (StorageStatus(source, db, words, pod, "") for source, words in damaged for db in DATABASES)
+    yield from errors
 
 
 def _named_errors(section: CommandSection) -> Iterator[StatusResponse]:
