@@ -15,6 +15,7 @@ from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, output_options, run_options, source_options
 from harness.cli.options.completion import complete_members
 from harness.cli.output import check_writable, print_message, write_with_fallback
@@ -56,7 +57,7 @@ class _Answer:
 
 
 @click.command("stop", cls=SectionCommand)
-@combine_options(_nodes_argument, _wait_option, source_options, output_options("text", "json"))
+@combine_options(_nodes_argument, _wait_option, accept_option, source_options, output_options("text", "json"))
 @click.pass_context
 def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float, **_: object) -> None:
     """Check whether the nodes may go down now, for example for a reboot.
@@ -82,7 +83,7 @@ def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
 
 
 @click.command("stop", cls=SectionCommand)
-@combine_options(_nodes_argument, _wait_option)
+@combine_options(_nodes_argument, _wait_option, accept_option)
 @click.option(
     "--hold",
     type=_Duration(),
@@ -163,13 +164,13 @@ def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> lis
 
 def _check_cluster(source: ClusterSource, names: Sequence[str]) -> _Answer:
     with cluster.open_cluster(source.options) as executor:
-        return _Answer(check_cluster_stop(executor, names))
+        return _Answer(check_cluster_stop(executor, names, source.options.accepted))
 
 
 def _prepare_cluster(source: ClusterSource, names: Sequence[str], hold_seconds: int) -> _Answer:
     with cluster.open_cluster(source.options) as executor:
         executor.require("observe", "operate")
-        return _Answer(prepare_cluster_stop(executor, names, hold_seconds))
+        return _Answer(prepare_cluster_stop(executor, names, hold_seconds, source.options.accepted))
 
 
 def _poll_cluster(attempt: Callable[[], _Answer], wait: float) -> _Answer:

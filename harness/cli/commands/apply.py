@@ -17,6 +17,7 @@ from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.lab_spec import build_lab_spec
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, run_options
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.values import ClusterOptions
@@ -56,7 +57,9 @@ _unattended_option = click.option(
     help="kube: make the command safe to repeat, as in a Job. Wait for the lock of a dead run, resume that run, and "
     "succeed if the change is already complete. Do not retry after exit codes 1 to 4.",
 )
-_options = combine_options(files_argument, run_options, control_options, _unattended_option, run_output_options)
+_options = combine_options(
+    files_argument, accept_option, run_options, control_options, _unattended_option, run_output_options
+)
 """The options of all subcommands."""
 
 

@@ -11,8 +11,10 @@ import click
 from harness.cli.change_output import read_receipt
 from harness.cli.commands._stop import check_stop
 from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import FILE, combine_options, files_argument, output_options, source_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import check_writable, print_message, write
@@ -54,6 +56,7 @@ def check() -> None:
 
 _options = combine_options(
     files_argument,
+    accept_option,
     source_options,
     output_options("text", "json"),
     click.option(
@@ -90,7 +93,7 @@ def _check(
     if source.is_cluster:
         with cluster.open_cluster(source.options) as executor:
             checks = _check_permissions_and_lock(executor)
-            view, files = inspect_cluster(executor)
+            view, files = inspect_cluster(executor, source.options.accepted)
             view = executor.verify_files(view)
             snapshot, uid = ClusterSnapshot(view, connection.describe_cluster(executor)), executor.installation.uid
             current_plan = _plan_or_stale_error(
@@ -104,7 +107,8 @@ def _check(
                 checks += check_capabilities(executor, current_plan, view, inspect)
     else:
         snapshot, checks = take_snapshot(source), []
-        current_plan = _plan_or_stale_error(snapshot.view, request, plan, (snapshot.files or {}).get)
+        with refusing_collected_state(snapshot, request):
+            current_plan = _plan_or_stale_error(snapshot.view, request, plan, (snapshot.files or {}).get)
     if isinstance(current_plan, PlanStale):
         checks += [Check("PLAN", REFUSED, current_plan.seen, current_plan.why, current_plan.todo)]
     elif not current_plan.refusals:
@@ -125,13 +129,7 @@ def _check(
         rehearsal_summary = f"rehearsed: {checks[-1].seen}"
     can_proceed = all(result.verdict != REFUSED for result in checks)
     digest = f"plan {current_plan.digest}" if isinstance(current_plan, Plan) else "no plan"
-    caveat = " if every server's storage is healthy" if storage.detect_unqueried_storage.detect(snapshot.view) else ""
-    if between.detect_unrecognized_input.detect(snapshot.view):
-        caveat += f"{' and' * bool(caveat)} if the unrecognized input line is harmless"
-    for condition in go_conditions(checks):
-        caveat += f"{' and' * bool(caveat)} {condition}"
-    if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
-        caveat += f"{' and' * bool(caveat)} if the steps are safe (they were not simulated)"
+    caveat = _format_conditions(snapshot.view, checks)
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"
     ids = {
         db: server[1].cluster_id[:8]
@@ -152,6 +150,17 @@ def _check(
     if not can_proceed:
         is_locked = any(result.id == "LOCK" and result.verdict == REFUSED for result in checks)
         context.exit(ExitCode.LOCKED if is_locked else ExitCode.REFUSED)
+
+
+def _format_conditions(view: ClusterView, checks: list[Check]) -> str:
+    """Return the "if" clauses that follow the verdict GO, or "" if it is unconditional."""
+    conditions = ["if every server's storage is healthy"] if storage.detect_unqueried_storage.detect(view) else []
+    if between.detect_unrecognized_input.detect(view):
+        conditions.append("if the unrecognized input line is harmless")
+    conditions += go_conditions(checks)
+    if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
+        conditions.append("if the steps are safe (they were not simulated)")
+    return f" {' and '.join(conditions)}" if conditions else ""
 
 
 def _cached_files(executor: KubernetesExecutor, known: Files) -> FileInspector:

@@ -14,6 +14,7 @@ from harness.cli.change_output import terminal_callbacks
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, source_options
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
@@ -55,7 +56,7 @@ def guide() -> None:
     """
 
 
-_options = combine_options(files_argument, source_options, control_options, run_output_options)
+_options = combine_options(files_argument, accept_option, source_options, control_options, run_output_options)
 
 
 def _guide(context: click.Context, request: PlanRequest, plan: Plan | None = None, **_: object) -> None:

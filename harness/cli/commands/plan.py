@@ -10,8 +10,10 @@ import click
 
 from harness.cli import suggestions as same_cluster
 from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
@@ -49,6 +51,7 @@ def plan() -> None:
 
 
 _options = combine_options(
+    accept_option,
     source_options,
     output_options(*FORMATS),
     files_argument,
@@ -76,7 +79,8 @@ def _plan(
     source = ClusterSource.from_context(context, pipes=True)
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
     snapshot = take_snapshot(source)
-    new_plan = _create_plan(request, snapshot, source)
+    with refusing_collected_state(snapshot, request):
+        new_plan = _create_plan(request, snapshot, source)
     new_plan = add_start_checks(request, new_plan, snapshot.view, (snapshot.files or {}).get)
     if source.lab_description:
         new_plan = replace_fields(new_plan, lab=source.spec().versions)

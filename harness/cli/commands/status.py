@@ -11,6 +11,7 @@ import click
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import details_option, files_argument, output_options, source_options
 from harness.cli.output import check_writable, show, write
 from harness.cli.suggestions import add_cluster_arguments
@@ -28,6 +29,7 @@ WATCH_INTERVAL = 5
 @source_options
 @output_options("text", "wide", "json", "prometheus")
 @details_option
+@accept_option
 @click.option(
     "--exit-code",
     "judge",

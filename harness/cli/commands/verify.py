@@ -8,6 +8,7 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import cluster_options, details_option, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, write
@@ -44,6 +45,7 @@ from harness.util.quoting import word
     help="Also create a short-lived pod, check that it gets an address within a minute, and delete it. This needs "
     "permission to create and delete pods in Kube-OVN's namespace.",
 )
+@accept_option
 @cluster_options
 @output_options("text", "json")
 @details_option
@@ -81,7 +83,7 @@ def verify(
 
 def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:
     with cluster.open_cluster(options) as executor:
-        view, files = inspect_cluster(executor)
+        view, files = inspect_cluster(executor, options.accepted)
         runs = connection.read_lock(executor)[1]
         last = runs[-1] if runs else None
         if last is None:

@@ -81,7 +81,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
         )
 
         with cluster.open_cluster(source.options) as executor:
-            view, files = inspect_cluster(executor)
+            view, files = inspect_cluster(executor, source.options.accepted)
             # `partly` is set for a status report. It may be polled, so reading every database file would cost too much.
             if not partly:
                 view = executor.verify_files(view)
@@ -151,6 +151,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         versions=selected_versions(options, parsed.view.versions),
         unknown=parsed.view.unknown - {fact for fact, release in releases.items() if release is not None},
         remarks=(*parsed.view.remarks, *remarks),
+        accepted=options.accepted,
     )
     check_names(view)
     collected_at, name = max(

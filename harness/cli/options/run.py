@@ -14,6 +14,7 @@ from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
+from harness.cluster._acceptance import Acceptance
 from harness.operations.settings import RunSettings, new_run_stamp
 from harness.operations.stop_control import StopConditions
 from harness.runner import Pace
@@ -115,6 +116,7 @@ class RunOptions:
     rehearsal: Path | None
     dry_run: str | None
     no_writes: bool
+    accepted: tuple[Acceptance, ...] = ()
 
     @classmethod
     def from_context(cls, context: click.Context) -> RunOptions:
@@ -133,6 +135,7 @@ class RunOptions:
             stamp,
             pace=Pace(params["pace"]),
             conditions=conditions,
+            accepted=params.get("accepted", ()),
             **{name: params[name] for name in copied},
         )
 
@@ -154,6 +157,7 @@ class RunOptions:
             dry_run=self.dry_run is not None,
             no_writes=self.no_writes,
             pace=self.pace,
+            accepted=self.accepted,
             command=self.command,
             run_id=self.run_id(backend),
         )

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from harness.cluster import Versions
+from harness.cluster._acceptance import Acceptance
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.cluster.version_overrides import override_versions
 
@@ -26,7 +27,8 @@ class OptionGroup:
 class ClusterOptions(OptionGroup):
     """The options that select a cluster from files, a lab or a kubeconfig.
 
-    ``froms`` holds the values of ``--from``, and ``begin`` those of ``--initial-fault``.
+    ``froms`` holds the values of ``--from``, ``begin`` those of ``--initial-fault``, and ``accepted`` those of
+    ``--accept-finding``.
     """
 
     backend: str | None = None
@@ -48,6 +50,7 @@ class ClusterOptions(OptionGroup):
     kube_context: str | None = None
     allow_cluster: str | None = None
     kubeconfig: Path | None = None
+    accepted: tuple[Acceptance, ...] = ()
 
 
 def selected_versions(options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS) -> Versions:
