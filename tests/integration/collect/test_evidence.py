@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
 from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,6 +12,7 @@ import pytest
 
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from tests.support.certificates import BUNDLES, install_certificates
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 
@@ -69,18 +69,55 @@ def test_messages_of_pod_that_is_not_ready_are_quoted(kubectl: FakeKubectl, opti
     assert ("acme" in evidence) == ("acme" in collected) == (not options)
 
 
+@both_forms
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (["ovsdb_log(log_fsync2)|WARN|fsync failed (Input/output error)"], ["recent-error"]),
+        (["ovsdb_log(log_fsync2)|WARN|fsync failed (Bad file descriptor)"], []),
+        (["timeval|WARN|Unreasonably long 9100ms poll interval (3ms user, 1ms system)"], ["possible-error"]),
+        (
+            [
+                "stream_ssl|WARN|SSL_accept: error:0A000086:SSL routines::certificate verify failed",
+                "jsonrpc|WARN|ssl:198.51.100.9:40112: receive error: Protocol error",
+            ],
+            ["possible-error"],
+        ),
+    ],
+    ids=["disk", "compaction", "pause", "client"],
+)
+def test_warning_keeps_its_rating_among_frequent_lines(
+    kubectl: FakeKubectl, options: tuple, lines: list[str], expected: list[str]
+) -> None:
+    frequent = ["stream_ssl|WARN|SSL_accept: error:0A00009C:SSL routines::http request"] * 30 * (3 - len(lines))
+    now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}.000Z"
+    log = "".join(f"{now}|{number:05}|{line}\n" for number, line in enumerate([*lines, *frequent]))
+    (kubectl.path / central_pods(kubectl)[1]["metadata"]["name"] / "ovsdb-server-nb.log").write_text(log)
+    assert list(findings(kubectl.collect(*options).stdout)) == expected
+
+
+def test_log_of_failing_init_container_is_collected(kubectl: FakeKubectl) -> None:
+    pod = central_pods(kubectl)[2]
+    waiting = {"name": "ovn-central", "ready": False, "restartCount": 0}
+    failing = {"name": "prepare-paths", "ready": False, "restartCount": 6}
+    pod["status"] |= {
+        "phase": "Pending",
+        "conditions": [{"type": "Ready", "status": "False"}],
+        "containerStatuses": [waiting | {"state": {"waiting": {"reason": "PodInitializing"}}}],
+        "initContainerStatuses": [failing | {"state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
+    }
+    (kubectl.path / pod["metadata"]["name"] / "log").write_text("chown: /var/log/ovn: Permission denied\n")
+    reported = json.dumps(findings(kubectl.collect().stdout))
+    assert [call[call.index("-c") + 1] for call in kubectl.calls if "logs" in call] == ["prepare-paths"]
+    assert "Permission denied" in reported
+    assert "prepare-paths" in reported
+
+
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is missing")
-def test_expiry_date_is_read_without_private_key(kubectl: FakeKubectl) -> None:
-    key, certificate = kubectl.path / "key", kubectl.path / "cert"
-    request = ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=ovn", "-keyout", key, "-out", certificate]
-    subprocess.run(["openssl", *request], check=True, capture_output=True)
-    expire = ["x509", "-in", certificate, "-signkey", key, "-days", "0", "-out", kubectl.path / "cacert"]
-    subprocess.run(["openssl", *expire], check=True, capture_output=True)
-    key.unlink()
-    wrapper = kubectl.path / "inside" / "openssl"
-    wrapper.write_text(f'#!/bin/sh\nexec {shutil.which("openssl")} "$1" "$2" "$3" "$4" "{kubectl.path}/${{5##*/}}"\n')
-    wrapper.chmod(0o755)
-    collected = kubectl.collect(shell=("env", "ENABLE_SSL=true", "sh")).stdout
-    assert collected.count("notAfter=") == 6
-    assert list(findings(collected)) == ["certificate-expired"]
-    assert len(findings(collected)["certificate-expired"]["evidence"]) == 1, "only the CA certificate has expired"
+@pytest.mark.parametrize(("bundle", "issuer", "expected"), BUNDLES)
+def test_chain_is_verified_with_whole_bundle(
+    kubectl: FakeKubectl, bundle: tuple[str, ...], issuer: str, expected: list[str]
+) -> None:
+    install_certificates(kubectl.path / "tls", kubectl.path / "inside", bundle, issuer)
+    (kubectl.path / "tls" / "key").unlink()
+    assert list(findings(kubectl.collect(shell=("env", "ENABLE_SSL=true", "sh")).stdout)) == expected

@@ -133,16 +133,22 @@ for name in nb:OVN_Northbound sb:OVN_Southbound; do
 done
 run ls -lnA /etc/ovn || echo "ls: failed with exit code $?"
 run ovsdb-server --version
-for name in nb sb; do # Errors are selected separately, so that frequent warnings cannot displace them.
+for name in nb sb; do # Each kind of line is selected separately, so that frequent ones cannot displace the others.
   file=/var/log/ovn/ovsdb-server-$name.log
-  found=$(for level in WARN "(ERR|EMER)"; do
-    tail -n 1000 "$file" 2>/dev/null | grep -E "[|]$level[|]" | tail -n 40
-  done | sort | cut -c 1-400 | sed "s/^/log: /")
+  found=$(for kind in "[|]WARN[|]" "[|](ERR|EMER)[|]" "[|](raft|ovsdb_log|ovsdb_file|lockfile)[^|]*[|]WARN[|]" \
+    "[|]WARN[|](SSL_connect|.*(Too many open files|Unreasonably long))"; do
+    tail -n 1000 "$file" 2>/dev/null | grep -E "$kind" | tail -n 40
+  done | sort -u | cut -c 1-400 | sed "s/^/log: /")
   [ -z "$found" ] || printf "%s\n" "$ $lead tail -n 1000 $file" "$found"
 done
-[ "${ENABLE_SSL:-false}" = false ] || for name in cert cacert; do
-  run openssl x509 -noout -enddate -in /var/run/tls/$name
-done
+if [ "${ENABLE_SSL:-false}" != false ]; then # The chain is verified for the present, and for one hour later.
+  cert=/var/run/tls/cert bundle=/var/run/tls/cacert
+  run openssl x509 -noout -enddate -in $cert
+  for time in "" "-attime $(($(date +%s) + 3600))"; do
+    run openssl verify $time -CAfile $bundle -untrusted $cert $cert | grep -E "^[$] |: OK$|depth lookup"
+  done
+  run sha256sum $bundle
+fi
 true
 '
 
@@ -174,11 +180,11 @@ echo "$ $1"
 [ "$code" = 0 ] || echo "${error:-ovsdb-tool: failed with status $code}" | sed "s/syntax \".*\": //" | cut -c 1-300
 '
 
-# logs POD [--previous]: print the end of a container's log. The prefix keeps its lines from being read as commands.
+# logs POD CONTAINER [--previous]: print the end of a log. The prefix keeps its lines from being read as commands.
 logs() {
-  typed="kubectl -n $namespace logs $1 -c ovn-central --tail=40${2:+ $2}"
+  typed="kubectl -n $namespace logs $1 -c $2 --tail=40${3:+ $3}"
   printf '$ %s\n' "$typed"
-  within "$patience" -n "$namespace" logs "$1" -c ovn-central --tail=40 ${2:+"$2"} 2>&1 | cut -c 1-400 | sed 's/^/log: /'
+  within "$patience" -n "$namespace" logs "$1" -c "$2" --tail=40 ${3:+"$3"} 2>&1 | cut -c 1-400 | sed 's/^/log: /'
 }
 
 # messages POD: print why Kubernetes has not started or has stopped a pod. This free text is kept out of the JSON.
@@ -204,7 +210,7 @@ helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name CriticalAddonsOnly 
 node.kubernetes.io/not-ready node.kubernetes.io/unreachable kube-ovn-monitor kube-ovn/role node-role.kubernetes.io/control-plane node-role.kubernetes.io/master kubernetes.io/os
 kubernetes.io/arch app app.kubernetes.io/managed-by pod-template-hash controller-revision-hash
 ovn-nb-leader ovn-sb-leader etc origin var lib run log data opt
-host-run-ovn host-config-ovn host-log-ovn'
+hostpath-init host-run-ovn host-config-ovn host-log-ovn'
 
 # Each name always gets the same placeholder, and placeholders sort like the originals. Names are identified by their
 # field in an object. Error messages are reduced to known phrases.
@@ -291,9 +297,11 @@ BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]]
 /^log: / { # Keep only the time, the level, the name of the database and the phrase that gives the cause.
   if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next
   why = match($0, /[0-9-]+T[0-9:.]+Z[|][0-9]+[|][A-Za-z0-9_()]+[|][A-Z]+[|]/) ? substr($0, RSTART, RLENGTH) : ""
+  if (match($0, /^log: [WEF][0-9]+ [0-9:.]+ +[0-9]+ [a-z_]+[.]go:[0-9]+[]]/)) why = substr($0, 6, RLENGTH - 5) " "
+  if (match($0, /[|](SSL_[a-z]+|ssl:[]0-9a-f.:[]+): /)) why = why substr($0, RSTART + 1, RLENGTH - 1)
   if (match($0, /ovn[ns]b_db[.]db/)) why = why substr($0, RSTART, RLENGTH) ": "
-  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate expired|certificate verify failed/))
-    match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container/)
+  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate verify failed|alert (unknown ca|(bad|unsupported) certificate|certificate [a-z]+|decrypt error)|certificate expired|Too many open files|Cannot allocate memory|Unreasonably long [0-9]+ms poll interval|fsync failed [(][A-Za-z -]+[)]|misrouted message [(]addressed to /))
+    match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close|abort)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|failed to query leader info|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container/)
   $0 = "log: " why (RSTART ? substr($0, RSTART, RLENGTH) : "(redacted)")
 }
 /^hostname: / { note($2, "node") }
@@ -372,7 +380,7 @@ collect() { # Print the body of the cluster file.
   apps=$(printf '%s\n' ovn-central kube-ovn-controller ovs $apps | sort -u | tr '\n' ',')
   pods=$(get "$common pod-template-hash controller-revision-hash annotations deletionTimestamp nodeName phase podIP
     ovn-nb-leader ovn-sb-leader controller.kubernetes.io/pod-deletion-cost lastTransitionTime containerStatuses restartCount ready
-    state running waiting terminated lastState exitCode finishedAt resources limits memory" \
+    initContainerStatuses state running waiting terminated lastState exitCode finishedAt resources limits memory" \
     -n "$namespace" pod -l "app in (${apps%,})")
   printf '%s\n' "$pods"
 
@@ -388,9 +396,16 @@ collect() { # Print the body of the cluster file.
 
   failing=$(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep '"ready":false')
   name='s/.*},"name":"\([^"]*\)","namespace".*/\1/p'
-  for pod in $(printf '%s\n' "$failing" | grep '"restartCount":[1-9]' | sed -n "$name"); do logs "$pod" --previous; done
-  for pod in $(printf '%s\n' "$failing" | sed -n "$name"); do logs "$pod"; done
-  for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep -v '"ready":true' | sed -n "$name"); do
+  # The statuses of the init containers follow those of the other containers.
+  restarted=$(printf '%s\n' "$failing" | sed 's/"initContainerStatuses".*//' | grep '"restartCount":[1-9]')
+  for pod in $(printf '%s\n' "$restarted" | sed -n "$name"); do logs "$pod" ovn-central --previous; done
+  for pod in $(printf '%s\n' "$failing" | sed -n "$name"); do
+    container=$(printf '%s\n' "$failing" | grep "\"name\":\"$pod\"" |
+      sed -n 's/.*"initContainerStatuses":.*"name":"\([^"]*\)","ready":false.*/\1/p')
+    logs "$pod" "${container:-ovn-central}"
+  done
+  for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | sed 's/"initContainerStatuses".*//' |
+    grep -v '"ready":true' | sed -n "$name"); do
     messages "$pod"
   done
   return 0
