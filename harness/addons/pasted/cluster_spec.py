@@ -106,7 +106,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
     """Return a lab that mirrors the cluster described by the files in ``paths``.
 
     Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster. Raise :class:`Refused` if
-    a cluster file is valid, but no server responded while it was collected.
+    a cluster file is valid, but no server responded while it was collected, or a lab cannot have its members.
     """
     databases, texts, files = [], [], TextFiles()
     for path in paths:
@@ -134,7 +134,13 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         for node in (candidate for candidate in view.nodes if candidate.ready):
             if recreated := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
                 initial_faults += [("wipe" if len(recreated) == len(DATABASES) else f"{recreated[0]}-damaged", node)]
-    members = _member_addresses(databases, view, tuple(node.address for _, node in initial_faults))
+    collected_at = max(filter(None, (collection_time(text.content) for text in texts)), default=None)
+    try:
+        members = _member_addresses(databases, view, tuple(node.address for _, node in initial_faults))
+    except BadInput as error:
+        if collected_at is None or databases:
+            raise
+        raise Refused(error.seen, why=error.why, todo=error.todo) from None  # The file is valid, but not the cluster.
     names = {address: name for name, address in reversed(cluster.node_addresses)}
     nodes = tuple(
         (names.get(address, _node_name_from_address(address)), address)
@@ -175,7 +181,6 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         version_compatibility=CHART_V2_VERSION_COMPATIBILITY,
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
-    collected_at = max(filter(None, (collection_time(text.content) for text in texts)), default=None)
     spec = with_installation(spec, view) if view is not None else spec
     return LabFromFiles(spec, tuple(assumptions), collected_at, _database_sizes(databases, view))
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -139,3 +140,27 @@ def test_rehearse_refuses_collected_file_in_which_no_server_responds(tmp_path: P
     result = ovnswap("rehearse", "recover", str(path))
     assert result.exit_code == ExitCode.REFUSED, result.output
     assert "ovnswap status" in result.output
+
+
+def test_recovery_is_refused_if_collected_file_does_not_show_database_files(tmp_path: Path) -> None:
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        lab.inject(Fault(FaultKind.NODE_DOWN, tuple(NODES[:3])))
+        lab.sleep(90)
+        (path := tmp_path / "cluster.txt").write_text(create_fake_kubectl(lab, tmp_path).collect().stdout)
+    for command in ("plan", "check"):
+        result = ovnswap(command, "recover", str(path))
+        assert result.exit_code == ExitCode.REFUSED, result.output
+    assert ovnswap("plan", "recover", "--copy", "no-such-node", str(path)).exit_code == ExitCode.USAGE
+
+
+def test_rehearse_refuses_collected_file_whose_members_lab_cannot_have(tmp_path: Path) -> None:
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        lab.inject(Fault(FaultKind.NODE_DOWN, (NODES[2],)))
+        lab.sleep(90)
+        node, leader = lab.view().leader(Database.SB)
+        lab.kick(Database.SB, node, leader.entry_at("172.18.0.5")[0].sid4)
+        lab.sleep(5)
+        (path := tmp_path / "cluster.txt").write_text(create_fake_kubectl(lab, tmp_path).collect().stdout)
+    result = ovnswap("rehearse", "remove", NODES[1], "--no-faults", str(path))
+    assert result.exit_code == ExitCode.REFUSED, result.output
+    assert "172.18.0.5" in result.output
