@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
+from harness.cluster._evidence import START_SECONDS
 from harness.cluster._running_releases import find_running_pods, find_template_releases
 from harness.cluster.kube_ovn_releases import newest_examined
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, Check
@@ -45,12 +46,19 @@ def advise_upgrade(view: ClusterView, release: str) -> tuple[str, tuple[str, ...
     Each pod that is not Ready uses up one of the rollout's ``maxUnavailable``. With a dead member, an ordinary upgrade
     therefore changes the template but replaces no running pod.
     """
+    if any(_is_starting(view, pod) for pod in view.pods_of(CENTRAL)):
+        # Once that pod is Ready, a higher limit would let the rollout stop two healthy members.
+        return "wait until the pods that are starting are Ready, then check the status again", ()
     unavailable = _count_unavailable_pods(view)
+    stall = ", and writes stop during each restart" if _loses_quorum(view, unavailable + 1) else ""
     at = f"deployment/{CENTRAL} -n {word(view.namespace)}"
     central = view.workload(CENTRAL)
     resume = (f"kubectl rollout resume {at}",) if central is not None and central.paused else ()
     if not unavailable:
-        return f"upgrade Kube-OVN to {newest_examined(release)} or later, and wait until every pod is replaced", resume
+        return (
+            f"upgrade Kube-OVN to {newest_examined(release)} or later first; all pods must be replaced{stall}",
+            resume,
+        )
     commands = (
         *build_image_commands(view),
         *resume,
@@ -59,9 +67,7 @@ def advise_upgrade(view: ClusterView, release: str) -> tuple[str, tuple[str, ...
         _build_limit_command(at, 1),
     )
     todo = f"upgrade the running pods of {CENTRAL} first; with a member down, this needs a higher maxUnavailable"
-    if any(_loses_quorum_in_restart(view, health.running_hosts(view, db)) for db in DATABASES):
-        todo += ", and writes stop during each restart"
-    return f"{todo}. Run ovnswap backup, and make sure that the nodes can pull the new image", commands
+    return f"{todo}{stall}. Run ovnswap backup, and make sure that the nodes can pull the new image", commands
 
 
 def build_image_commands(view: ClusterView) -> tuple[str, ...]:
@@ -85,6 +91,16 @@ def _count_unavailable_pods(view: ClusterView) -> int:
     return max(central.replicas - ready, 0) if central is not None else 0
 
 
-def _loses_quorum_in_restart(view: ClusterView, running: frozenset[str]) -> bool:
+def _is_starting(view: ClusterView, pod: Pod) -> bool:
+    """Return whether ``pod`` is being replaced on a Ready node, or has not failed yet in its first start there."""
+    node = view.node(pod.node or "")
+    is_young = pod.created is None or view.at - pod.created < START_SECONDS
+    is_first_start = pod.active and not pod.ready and not pod.restarts and pod.reason in ("", "ContainerCreating")
+    return node is not None and node.ready and (pod.terminating or (is_first_start and is_young))
+
+
+def _loses_quorum(view: ClusterView, unavailable: int) -> bool:
+    """Return whether a database loses quorum while this number of pods is unavailable. Stale members have no pod."""
+    central = view.workload(CENTRAL)
     members = max(len(health.members(view, database)) for database in DATABASES)
-    return not members or health.margin(len(running), members) < 1
+    return central is None or not members or health.margin(central.replicas - unavailable, members) < 0

@@ -137,6 +137,7 @@ def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
         "5+1@v1.15.10 lost:4 upgraded",
         "3+1@v1.14.25 lost:2 upgraded",
         "3+1@v1.16.1 lost:2 lost:3",
+        "5+2@v1.15.10 node-ips:5 wiped:3",
     ],
 )
 def test_following_advice_fixes_affected_releases_and_unfinished_upgrades(state: str) -> None:

@@ -243,7 +243,9 @@ def evaluate_result(
     stops_all = re.compile(r"ovnswap apply (recover|repair \S+ --accept-stall)")  # These plans may stop every server.
     # The advice for a release that deletes its database restarts the remaining members, and announces any stall.
     is_announced = any("writes stop during each restart" in line for line in outcome.events)
-    has_restarted = any(re.search(r'\] \$ kubectl patch .*"maxUnavailable":[2-9]', line) for line in outcome.events)
+    has_restarted = any(
+        re.search(r'] \$ kubectl (set image|patch .*"maxUnavailable")', line) for line in outcome.events
+    )
     if not is_small and not any(map(stops_all.search, outcome.events)) and not (is_announced and has_restarted):
         outcome.damage += [f"quorum lost: {loss}" for loss in watch.lost.values()]
     if outcome.kind == "healthy" and outcome.remaining_problems:

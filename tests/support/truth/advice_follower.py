@@ -273,6 +273,10 @@ class AdviceFollower:
             if "--copy" in flags[0]:
                 self.outcome.requests.append("choose the authoritative copy")
             return self.run_ovnswap([*refused_command, *(word for flag in flags for word in flag.split())], depth)
+        if upgrade := re.match(r"upgrade Kube-OVN to (v\S+) or later first; all pods", option):
+            image = f"ovn-central=REPOSITORY:{upgrade[1]}"
+            line = f"kubectl set image deployment/ovn-central -n {self.environment.lab.spec.namespace} {image}"
+            return self.run_commands_once([f"{line}  # until all pods are replaced"], advice, depth)
         lines = [command.strip(" .)") for command in re.findall(r"kubectl [^;()]*", option)]
         if lines:
             return self.run_commands_once(lines, advice, depth)

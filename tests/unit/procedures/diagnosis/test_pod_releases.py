@@ -96,6 +96,13 @@ def test_upgrade_advice_announces_stall_only_if_restart_loses_quorum(members: in
     assert ("writes stop" in advise_upgrade(cluster.view(), BAD)[0]) == stops_writes
 
 
+def test_upgrade_advice_does_not_raise_limit_for_pod_that_is_only_starting() -> None:
+    cluster = with_releases(healthy(5), *[BAD] * 6)
+    cluster.put_pod(cluster.pod_on(B).name, ready=False, created=cluster.at - 20)
+    assert advise_upgrade(cluster.view(), BAD)[1] == ()
+    assert advise_upgrade(cluster.put_pod(cluster.pod_on(B).name, restarts=4).view(), BAD)[1]
+
+
 def test_pasted_tables_with_two_images_count_as_affected() -> None:
     images = "".join(
         f"$ kubectl describe pod {PODS[node]} | grep Image:\n    Image:  docker.io/kubeovn/kube-ovn:{release}\n"
