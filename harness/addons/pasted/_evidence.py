@@ -122,7 +122,8 @@ class EvidenceFinder:
 
     def _parse_chains(self) -> tuple[ChainCheck, ...]:
         """Return the results of ``openssl verify``. The last result of a pod takes precedence, as after a renewal."""
-        chains, digests = {}, {}
+        chains: dict[tuple[str, bool], ChainCheck] = {}
+        digests: dict[str, str] = {}
         for section, pod in self._certificate_outputs:
             digests[pod] = parse_bundle_digest(section.text) or digests.get(pod, "")
             is_future = "-attime" in section.command

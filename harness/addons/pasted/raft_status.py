@@ -259,8 +259,7 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
         return
     lines = [(section.source(number), line.strip()) for number, line in section.lines()]
     storage_lines = [(source, match[1]) for source, line in lines if (match := _STORAGE.fullmatch(line)) is not None]
-    # Both plugins check both databases, whichever one the command names.
-    checks_both = "dbstatus" in command.words
+    checks_both = re.search(r"\bdb health\b", section.command) is not None  # It is translated to "nb dbstatus".
     if storage and command.database is not None and storage_lines and not checks_both:
         source, worst = min(storage_lines, key=lambda pair: pair[1] == "ok")
         yield StorageStatus(

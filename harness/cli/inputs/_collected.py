@@ -21,6 +21,6 @@ def refusing_collected_state(snapshot: ClusterSnapshot, request: PlanRequest) ->
     except BadInput as error:
         is_collected = snapshot.view.from_input and snapshot.read_at is not None
         lacks_files = find_tag(error.todo, InlineCommand) is not None or has_tag(error.todo, Advice.NO_COPY)
-        if is_collected and request.verb == PlanVerb.RECOVER and (lacks_files or not (request.gone or request.copy)):
+        if is_collected and request.verb == PlanVerb.RECOVER and (lacks_files or not (request.gone or request.node)):
             raise Refused(error.seen, why=error.why, todo=error.todo) from None
         raise

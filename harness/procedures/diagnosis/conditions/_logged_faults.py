@@ -181,26 +181,33 @@ def _has_expired(chain: ChainCheck) -> bool:
     return chain.error == "certificate has expired"
 
 
+def _find_expiry_errors(view: ClusterView) -> list[Evidence]:
+    recent = [item for item in _of_running_pods(view) if item.is_recent]
+    return [item for item in (*recent, *evidence_of(view, find_failing_pods(view))) if _shows_expiry(item)]
+
+
+def _describe_outage(view: ClusterView) -> str:
+    """Return a sentence that names the databases without a leader, or "" if there are none."""
+    leaderless = [str(db) for db in DATABASES if any(view.statuses(db)) and view.leader(db) is None]
+    return f"{' and '.join(leaderless)} {'have' if len(leaderless) > 1 else 'has'} no leader" if leaderless else ""
+
+
 @condition(CERTIFICATE_EXPIRED, suppressed_ids=("LEADER", "PODS", "tls-rotation"))
 def detect_expired_certificate(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report a certificate that has expired or is about to, based on its date, its chain or the errors it causes."""
     expiring = [item for item in view.certificates if item.seconds_left < MIN_VALID_SECONDS]
     chains = [chain for chain in view.chains if _has_expired(chain)]
-    logged = [item for item in _of_running_pods(view) if item.is_recent]
-    logged = [item for item in (*logged, *evidence_of(view, find_failing_pods(view))) if _shows_expiry(item)]
+    logged = _find_expiry_errors(view)
     if not expiring and not chains and not logged:
         return
     has_expired = bool(logged) or any(item.seconds_left <= 0 for item in expiring)
     has_expired |= any(not chain.is_future for chain in chains)
     cause = f"a TLS certificate {'has expired' if has_expired else 'expires within an hour'}"
-    leaderless = [str(db) for db in DATABASES if any(view.statuses(db)) and view.leader(db) is None]
-    problem = "a restarted server could not reconnect"
-    if leaderless and has_expired:
-        problem = f"{' and '.join(leaderless)} {'have' if len(leaderless) > 1 else 'has'} no leader"
+    problem = _describe_outage(view) if has_expired else ""
     dates = {item.not_after: item.place for item in reversed(expiring)}
     quotes = [tag(f"{place}: valid until {date}", Quote(date)) for date, place in dates.items()]
     yield Observation(
-        with_cause(problem, cause),
+        with_cause(problem or "a restarted server could not reconnect", cause),
         "open connections survive the expiry, but new ones fail, so each pod restart disconnects another member",
         "renew the certificates in the Secret kube-ovn-tls; until then, do not restart any pod or delete any "
         "database files. To check the expiry date and the chain:",
