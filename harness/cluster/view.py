@@ -462,6 +462,7 @@ class ClusterView:
         reports: The response of each queried server, for each database.
         versions: The releases of Kubernetes, Kube-OVN and OVS.
         unknown: The facts that the input did not provide. Their fields hold defaults, which may be wrong.
+        northd_probe_ms: The probe interval of ovn-northd in NB_Global, or None if it is not set or was not read.
         remarks: The lines of pasted input that are unknown or that may have changed the cluster.
         backups: The backups that recorded runs have created, newest first.
         logs: The ovn-central logs that were read, to explain why no server responds.
@@ -483,6 +484,7 @@ class ClusterView:
     reports: tuple[Report, ...]
     versions: Versions = field(default_factory=Versions)
     unknown: frozenset[Fact] = frozenset()
+    northd_probe_ms: int | None = field(default=None, repr=False, compare=False, kw_only=True)
     remarks: tuple[Remark, ...] = ()
     backups: tuple[DatabaseCopy, ...] = ()
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)

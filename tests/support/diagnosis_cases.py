@@ -301,12 +301,12 @@ def with_leftover_files(names: tuple[str, ...]) -> Situation:
     return healthy(3, 1).view(), {D: NodeFiles(D, names)}
 
 
-def with_size(sb_mib: int, memory_limit_mib: int = 0) -> Situation:
+def with_size(sb_mib: int, memory_limit_mib: int = 0, northd_probe_ms: int | None = 180_000) -> Situation:
     view = healthy(3).view()
     sizes = {Database.NB: 1 << 20, Database.SB: sb_mib << 20}
     reports = tuple(replace(report, file_bytes=sizes[report.database]) for report in view.reports)
     pods = tuple(replace(pod, memory_limit=memory_limit_mib << 20 or None) for pod in view.pods)
-    return replace(view, reports=reports, pods=pods), {}
+    return replace(view, reports=reports, pods=pods, northd_probe_ms=northd_probe_ms), {}
 
 
 def release(ovs: str = "", kube_ovn: str = "v1.13.15") -> Situation:
@@ -458,6 +458,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "invalid-node-ips": lambda: situation(healthy(3).set_env("ovn-central", "NODE_IPS", f"{A},{B},{C}")),
     "node-address-differs": lambda: situation(healthy(3).put_node(B, address="100.64.0.7")),
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
+    "northd-probe-too-short": lambda: with_size(40, northd_probe_ms=1000),
     "memory-limit-too-low": lambda: with_size(40, memory_limit_mib=500),
     "election-timer-too-short": lambda: with_size(200),
     "election-timer-overridden": lambda: (
@@ -568,6 +569,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "invalid-node-ips": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", A)), "DRIFT"),
     "node-address-differs": (lambda: situation(healthy(3, 1).put_node(D, address="100.64.0.7")), ""),
     "VERSION": (lambda: release(kube_ovn=""), ""),
+    "northd-probe-too-short": (lambda: with_size(40, northd_probe_ms=0), ""),
     "memory-limit-too-low": (lambda: with_size(40, memory_limit_mib=4096), ""),
     "election-timer-too-short": (lambda: with_size(40), ""),
     "election-timer-overridden": (

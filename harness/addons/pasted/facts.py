@@ -96,6 +96,7 @@ class PastedFacts:
     pods_node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
     """NODE_IPS values from pods, which may be older than the Deployment's value."""
     enable_ssl: list[str] = field(default_factory=list)
+    northd_probe_intervals: list[int] = field(default_factory=list, kw_only=True)
     changes: list[InterleavedLine] = field(default_factory=list)
     troubles: list[InterleavedLine] = field(default_factory=list)
     releases: details.Releases = field(default_factory=details.Releases)
@@ -126,6 +127,7 @@ class PastedFacts:
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
         facts: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         facts += [*self.pods_node_ips, *self.enable_ssl, *self.node_reports, *self.file_checks]
+        facts += self.northd_probe_intervals
         facts += [entry for entry in self.scaled if entry[1] == 0]
         return (
             len(facts) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
@@ -240,6 +242,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         understood.update(row.source.line for row in nodes)
         facts.node_ips += details.node_ips(section, command)
         facts.pods_node_ips += details.pods_node_ips(section)
+        facts.northd_probe_intervals += details.northd_probe_intervals(section)
         facts.scaled += details.replicas(section)
         facts.enable_ssl += details.enable_ssl(section)
         # Read versions from plain text only. A Node object lists cached images, which may be years old.

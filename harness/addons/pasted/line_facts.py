@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, northd_probe
 from harness.cluster.addresses import is_ip, split_list
 
 # -- NODE_IPS --------------------------------------------------------------------------------------------------------
@@ -62,6 +62,16 @@ _SSL = re.compile(r"\bENABLE_SSL\b[\"']?(?: is set to|\s*[:=]|,?\s+\"?value\"?:)
 def enable_ssl(section: CommandSection) -> list[str]:
     """Return the ENABLE_SSL values from variables and from pod startup logs (dist/images/start-db.sh)."""
     return _SSL.findall(section.text) if "ENABLE_SSL" in section.text else []
+
+
+_NORTHD_PROBE_COMMAND = re.compile(rf" get {re.escape(northd_probe.OPTION)}$")
+
+
+def northd_probe_intervals(section: CommandSection) -> list[int]:
+    """Return ovn-northd's probe interval in milliseconds, if the command of ``section`` has printed it."""
+    is_query = _NORTHD_PROBE_COMMAND.search(section.command) is not None
+    interval = northd_probe.parse_interval(section.text) if is_query else None
+    return [] if interval is None else [interval]
 
 
 _SCALED = re.compile(r"(?=.*\bscale\b)(?=.*\bovn-central\b).*--replicas[= ](\d{1,4})\b")

@@ -161,6 +161,7 @@ def merge_facts(
         reports=_add_file_sizes(reports, found, place),
         versions=Versions(found.releases.kubernetes or release, inferred.release, found.releases.ovs),
         unknown=frozenset(fact for fact in Fact if not known.get(fact)),
+        northd_probe_ms=next(reversed(found.northd_probe_intervals), None),
         remarks=(
             *remarks.remarks,
             *(Remark(str(item.source), item.error) for item in found.failed_requests if not item.pod),

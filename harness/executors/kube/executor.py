@@ -19,6 +19,8 @@ from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
+from harness.cluster.northd_probe import QUERY, parse_interval
+from harness.cluster.sizes import database_sizes
 from harness.cluster.status_precedence import resolve_poll
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import BadInput, StepFailed
@@ -91,6 +93,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._last_reports: dict[tuple[str, Database], Report] = {}
         self._file_sizes: dict[tuple[str, Database], tuple[float, int]] = {}
         """The time and the result of the latest size query, by pod UID and database."""
+        self._northd_probe_reply: Reply | None = None
         self._list_cache: big_cluster.LargeClusterCache | None = None
         self._tracked_nodes: set[str] = set()
         """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
@@ -179,7 +182,17 @@ class KubernetesExecutor(ClusterExecutor):
             {node for node, status in view.statuses(db) if status.has_leader and view.leader(db)} for db in DATABASES
         ]
         self._nodes_with_leader = frozenset(set.intersection(*with_leader))
-        return self._file_verifier.add_results(view)
+        return self._add_northd_probe(self._file_verifier.add_results(view))
+
+    def _add_northd_probe(self, view: ClusterView) -> ClusterView:
+        """Add ovn-northd's probe interval to ``view``. It is queried only once, and only if the databases are large."""
+        leader = view.leader(Database.NB)
+        if self._northd_probe_reply is None and leader is not None and database_sizes(view) is not None:
+            self._northd_probe_reply = self._run_in_container(
+                leader[0], lambda container: ovsdb_commands.run(self.api, container, *QUERY.split())
+            )
+        reply = self._northd_probe_reply
+        return view if reply is None else replace(view, northd_probe_ms=parse_interval(reply.text))
 
     def verify_files(self, view: ClusterView) -> ClusterView:
         """Run ``ovsdb-tool check-cluster`` once per running member, and return ``view`` with any problems added.

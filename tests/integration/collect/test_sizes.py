@@ -1,19 +1,24 @@
-"""Tests that every source of a cluster view reports the file sizes, the election timer and the memory limit."""
+"""Tests that every source of a cluster view reports the file sizes, and the settings that must suit them."""
 
 from __future__ import annotations
 
 import re
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
 from harness import executors
+from harness.addons.pasted.collect import script
 from harness.addons.pasted.reader import Text, read_cluster
-from harness.cluster import DATABASES, Database
+from harness.cluster import DATABASES, Database, sizes
+from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, read_memory_limit
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.diagnosis.conditions.size import detect_short_northd_probe
 from tests.support.collect.fake_kubectl import create_fake_kubectl
+from tests.support.lab.session import needs_kubectl, start_lab
 
 NB, SB = Database.NB, Database.SB
 
@@ -28,6 +33,8 @@ def collected(tmp_path_factory) -> dict[str, str]:
     for number, pod in enumerate(sorted(view.pods_of("ovn-central"), key=lambda pod: pod.node), 1):
         resources = {"limits": {"cpu": "3", "memory": f"{number}Gi"}, "requests": {"memory": "200Mi"}}
         pods[pod.name]["spec"]["containers"][0]["resources"] = resources
+        if number > 1:  # The query fails in the first pod.
+            (kubectl.path / pod.name / "northd-probe").write_text('"7000"\n')
         (kubectl.path / pod.name / "files").write_text(
             f"-rw-r----- 1 0 0 {number * MIB} Nov 24 08:10 ovnnb_db.db\n"
             f"-rw-r----- 1 0 0 {10 * number * MIB} Nov 24 08:10 ovnsb_db.db\n"
@@ -42,7 +49,8 @@ def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
     view = read_cluster([Text("cluster.txt", collected[form])]).view
     assert sorted(report.file_bytes // MIB for report in view.reports) == [1, 2, 3, 10, 20, 30]
     assert (view.file_bytes(NB), view.file_bytes(SB)) == (3 * MIB, 30 * MIB)
-    assert (view.election_timer_ms, view.memory_limit) == (4000, 1024 * MIB)
+    assert (view.election_timer_ms, view.memory_limit, view.northd_probe_ms) == (4000, 1024 * MIB, 7000)
+    assert view.remarks == ()
 
 
 @pytest.mark.slow
@@ -89,6 +97,34 @@ def test_kube_backend_reads_sizes_periodically_within_status_query(tmp_path, mon
         view = executor.view()
         assert view.file_bytes(NB) > before
         assert all(report.file_bytes and report.status.storage == "ok" for report in view.reports)
+
+
+@pytest.mark.parametrize(("min_modeled_mib", "expected"), [(0, 5000), (4, None)])
+def test_kube_backend_reads_northd_probe_only_of_large_cluster(tmp_path, monkeypatch, min_modeled_mib, expected):
+    pytest.importorskip("kubernetes")
+    from tests.support.operations.backend_adapter import connect_kube_executor
+
+    monkeypatch.setattr(sizes, "MIN_MODELED_MIB", min_modeled_mib)
+    with closing(SimulatedExecutor(ClusterSpec())) as lab:
+        executor = connect_kube_executor(lab, tmp_path, monkeypatch)
+        assert [executor.view().northd_probe_ms for _ in range(2)] == [expected, expected]
+
+
+@needs_kubectl
+@pytest.mark.usefixtures("real_ovsdb")
+def test_northd_probe_advice_removes_warning_on_real_servers(tmp_path):
+    """The databases are small, so the test edits their sizes in the view."""
+
+    def find_warnings() -> list[Check]:
+        view = read_cluster([Text("cluster.txt", lab.type("sh", stdin=script()).stdout)]).view
+        assert view.northd_probe_ms is not None
+        reports = tuple(replace(report, file_bytes=200 * MIB) for report in view.reports)
+        return detect_short_northd_probe.detect(replace(view, reports=reports))
+
+    with start_lab(tmp_path, ClusterSpec(members=1), speed=2.0, backend="ovsdb") as lab:
+        (warning,) = find_warnings()
+        assert [lab.type(command).returncode for command in warning.commands] == [0]
+        assert find_warnings() == []
 
 
 @pytest.mark.usefixtures("real_ovsdb")

@@ -33,6 +33,7 @@ esac
 echo "ovn-appctl: cannot connect to \\"$4\\" (No such file or directory)" >&2
 exit 1
 """,
+    "ovn-nbctl": '#!/bin/sh\nexec cat "$POD/northd-probe"\n',
     "ls": '#!/bin/sh\nexec cat "$POD/files"\n',
     "ovsdb-tool": """#!/bin/sh
 [ "$1" = check-cluster ] || exit 2
@@ -125,6 +126,7 @@ for word; do
   [ -f "$at/fails/$word" ] && cat "$at/fails/$word" >&2 && exit 1
 done
 case " $* " in
+  *' exec '*) ;;
   *' version '*) exec cat "$at/version.json" ;;
   *' logs '*)
     while [ "$1" != logs ]; do shift; done

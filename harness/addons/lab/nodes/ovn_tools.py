@@ -33,7 +33,7 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster import CENTRAL, DATABASES, Database, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD
 from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster.addresses import split_list
@@ -352,6 +352,8 @@ class OvnTools:
             return call.fail(f"{where}: database connection failed ()")
         if args[:1] in (["get-connection"], ["get-ssl"]):
             call.write(f'read-write role="" ptcp:{database.client_port}:[::]\n' if args[0][4] == "c" else "")
+        elif database is Database.NB and args == ["get", *northd_probe.OPTION.split()]:
+            call.write(f'"{northd_probe.DEFAULT_INTERVAL_MS}"\n')
         elif args == ["show"] and database is Database.NB:
             call.write("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
             call.write(f"router {uid('router')} (ovn-cluster)\n")

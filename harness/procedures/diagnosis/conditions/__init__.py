@@ -78,6 +78,7 @@ CATALOGUE: tuple[Condition, ...] = (
         storage.detect_unread_file,
         storage.detect_stale_files,
         of_plans.detect_unsafe_release,
+        size.detect_short_northd_probe,
         size.detect_low_memory_limit,
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,

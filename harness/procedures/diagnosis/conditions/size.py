@@ -1,4 +1,4 @@
-"""Conditions for databases that have outgrown the election timer or the container's memory limit."""
+"""Conditions for databases that have outgrown the election timer, ovn-northd's probe interval or the memory limit."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import json
 import math
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, saved_fields
-from harness.cluster.costs import peak_memory_mib
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, northd_probe, saved_fields
+from harness.cluster.costs import cluster_costs, peak_memory_mib
 from harness.cluster.election_timer import expected_pause, next_timer_ms, saved_timer_ms, suggested_timer_ms
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, database_sizes
@@ -17,6 +17,10 @@ from harness.procedures.steps import command_lines
 
 MEMORY_MARGIN = 1.5
 """The suggested memory limit, as a multiple of the expected peak."""
+SUGGESTED_PROBE_MS = 180_000
+"""The probe interval that Kube-OVN uses for the servers, and that v1.12.0 used for ovn-northd."""
+MIN_PROBE_MS = 1000
+"""The shortest probe interval that OVS uses. It rounds lower values up, except for 0, which disables the probe."""
 
 
 @condition("election-timer-too-short", blocks_plans=False)
@@ -104,6 +108,33 @@ def _raise_memory_limit(view: ClusterView, limit: str) -> tuple[str, str]:
     )
 
 
+@condition("northd-probe-too-short", blocks_plans=False)
+def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if ovn-northd is expected to disconnect before the leader has replied to its initial download."""
+    sizes, leader = database_sizes(view), view.leader(Database.NB)
+    if sizes is None or leader is None or view.northd_probe_ms == 0:
+        return
+    interval_ms = max(view.northd_probe_ms or northd_probe.DEFAULT_INTERVAL_MS, MIN_PROBE_MS)
+    database = max(DATABASES, key=sizes.of)
+    seconds = cluster_costs(view).download * sizes.of(database)
+    # A client sends a probe after one interval, and disconnects after another (lib/reconnect.c).
+    if seconds * 1000 <= 2 * interval_ms:
+        return
+    target_ms = max(SUGGESTED_PROBE_MS, round(seconds) * 2000)
+    basis = " if its probe interval has the default value" if view.northd_probe_ms is None else ""
+    command = f"ovn-nbctl --no-leader-only set {northd_probe.OPTION}={target_ms}"
+    yield Observation(
+        f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to need {seconds:.1f} s to "
+        f"reply to a new ovn-northd, which disconnects after {2 * interval_ms / 1000:g} s{basis}",
+        "after a pod restart, ovn-northd can retry forever and keep the leader busy, so that changes do not reach sb",
+        f"raise the probe interval in nb, which restarts nothing; also set OVN_NORTHD_PROBE_INTERVAL to {target_ms} "
+        "in your Helm values or manifests, or a restart of the whole cluster reverts it",
+        commands=(advice_commands.in_pod(view, leader[0], command),),
+        evidence=(f"the size of {database.file}, and options:northd_probe_interval in NB_Global",),
+    )
+
+
 def detect_warnings(view: ClusterView) -> list[Check]:
     """Return this module's warnings, which are also shown among a plan's preflight checks."""
-    return [*detect_short_election_timer.detect(view), *detect_low_memory_limit.detect(view)]
+    conditions = detect_short_northd_probe, detect_low_memory_limit, detect_short_election_timer
+    return [check for warning in conditions for check in warning.detect(view)]
