@@ -27,6 +27,8 @@ class CostProfile:
         download: A leader replies to a client that has no copy of the database, such as a new ovn-northd.
         northd_parse: ovn-northd reads that reply.
         northd_recompute: ovn-northd computes sb again after it has reconnected or taken over. This is per MiB of sb.
+        northd_catch_up: ovn-northd handles the changes that arrived while the leader of sb was busy. This is per MiB of
+          sb. The OVN releases that come with OVS before 3.3 compute all of sb again, and later ones work incrementally.
         blocking_share: The longest fraction of an operation in which the server cannot send heartbeats or handle Raft
           messages. OVS 3.3 and later run Raft periodically during the rest (lib/cooperative-multitasking.c).
     """
@@ -39,6 +41,7 @@ class CostProfile:
     download: float
     northd_parse: float
     northd_recompute: float
+    northd_catch_up: float
     blocking_share: float
 
     def longest_block(self, mib: int) -> float:
@@ -55,6 +58,7 @@ BEFORE_OVS_3_3 = CostProfile(
     download=0.09,
     northd_parse=0.05,
     northd_recompute=0.08,
+    northd_catch_up=0.07,
     blocking_share=1.0,
 )
 SINCE_OVS_3_3 = CostProfile(
@@ -66,6 +70,7 @@ SINCE_OVS_3_3 = CostProfile(
     download=0.095,
     northd_parse=0.05,
     northd_recompute=0.04,
+    northd_catch_up=0.0,
     blocking_share=0.15,
 )
 

@@ -143,11 +143,13 @@ class NorthdConnections:
         return holder is not None and holder[0].is_usable and self._has_recomputed(now, *holder)
 
     def _has_recomputed(self, now: float, nb: Session, sb: Session) -> bool:
-        """Return whether the active instance has computed sb since it took over or reconnected."""
+        """Return whether the active instance has computed sb since it took over, reconnected or waited for sb."""
         model = self._machines.world.size_model
         active = sb, nb.connected_at, sb.connected_at
         if model is not None and active != self._active:
             self._recomputed_at = max(now, nb.synced_at, sb.synced_at) + model.recompute_seconds()
+        if model is not None and sb.server is not None and sb.server.is_busy:
+            self._recomputed_at = max(self._recomputed_at, now + model.catch_up_seconds())
         self._active = active
         return now >= self._recomputed_at
 

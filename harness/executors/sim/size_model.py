@@ -45,6 +45,9 @@ class SizeModel:
     def recompute_seconds(self) -> float:
         return self.costs.northd_recompute * self.sizes.sb
 
+    def catch_up_seconds(self) -> float:
+        return self.costs.northd_catch_up * self.sizes.sb
+
     def attach(self, server: Process, database: Database) -> None:
         """Make each snapshot that ``server`` receives occupy both that server and the sender."""
         server.on_snapshot = partial(self._transfer_snapshot, server, database)
