@@ -47,6 +47,7 @@ def test_tool_matches_real_program(command: str, text: str) -> None:
         r"sed 's/a/\U&/'",
         "sed -n '0,/a/p'",
         "sed -E 's/a.*?b/x/'",
+        r"sed -E 's/(a*)*/<\1>/'",
         r"grep '\d'",
         "grep -oE 'a|ab'",
     ],

@@ -15,6 +15,8 @@ _COMMAND_PATTERN = re.compile(
     rf"s(?P<sign>[^\\\n])(?P<old>{_CHARACTER}+)(?P=sign)(?P<new>{_CHARACTER}*)(?P=sign)(?P<flags>gp|pg|[gp]?))"
     r"(?:\s*$|\s*[;\n]|(?<=\{))"
 )
+_REPEATED_OPTIONAL_GROUP = re.compile(r"[*?](?:\|[^()]*)?\)[*+{]")
+"""A repeated group that may match an empty string. Python then captures that string, but sed keeps the previous one."""
 _CONTROL_CHARACTERS = {"n": "\n", "t": "\t"}
 
 Command = re.Match[str]
@@ -53,9 +55,13 @@ class StreamEditor:
                 if address and address[0] in "/\\":
                     self._compile_address(address)
             if command["old"]:
-                groups = self._compile(command["old"]).groups
-                if any(sign.isdigit() and int(sign) > groups for sign in re.findall(r"\\(.)", command["new"])):
-                    raise Unknown(f"sed {command[0]}: not supported by the lab")
+                self._check_references(command)
+
+    def _check_references(self, command: Command) -> None:
+        regex = self._compile(command["old"])
+        highest = max((int(sign) for sign in re.findall(r"\\(.)", command["new"]) if sign.isdigit()), default=0)
+        if highest > regex.groups or (highest and _REPEATED_OPTIONAL_GROUP.search(regex.pattern)):
+            raise Unknown(f"sed {command[0]}: not supported by the lab")
 
     def edit(self, text: str, *, is_quiet: bool) -> str:
         lines = text.removesuffix("\n").split("\n") if text else []
