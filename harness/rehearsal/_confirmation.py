@@ -7,7 +7,7 @@ from dataclasses import replace
 from harness.rehearsal import single_run
 from harness.rehearsal.determinism import DeterminismCheck, NondeterministicRun
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import normalize_reason
+from harness.rehearsal.statistics import failure_key
 
 
 class Confirmations:
@@ -22,7 +22,7 @@ class Confirmations:
 
     def confirm(self, failed: RunSummary) -> RunSummary:
         """Return ``failed``, or the result of a fresh run of its case if that result is different."""
-        key = failed.verdict, normalize_reason(failed.reasons[0])
+        key = failure_key(failed)
         if key in self._shortest and self._shortest[key] <= len(failed.story):
             return failed
         fresh = single_run.run(failed.case)

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
+from harness.cluster._symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
-from harness.invariants.base import find_invariant_id
+from harness.invariants.base import Violation, find_invariant_id
 from harness.rehearsal._exposure import FailureCost
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.util.tagged_text import find_tag
 
 FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
@@ -118,10 +120,10 @@ class RehearsalTally:
             self.passed_with_quorum_loss += 1
         if summary.has_failed:
             self.by_invariant.update(violated_invariants(summary))
-            self._add_failure(summary, name, normalize_reason(summary.reasons[0]), "", self._failures)
+            self._add_failure(summary, name, summary.reasons[0], "", self._failures)
         elif summary.verdict is Verdict.LAID:
             explanation, first = summary.reasons[:2]
-            self._add_failure(summary, name, normalize_reason(first), explanation, self._attributed_failures)
+            self._add_failure(summary, name, first, explanation, self._attributed_failures)
 
     def _update_worst(self, summary: RunSummary) -> None:
         metrics = {"stall": max(summary.stalls), "tolerance 0": summary.at_zero, "no quorum": summary.without}
@@ -131,10 +133,11 @@ class RehearsalTally:
 
     @staticmethod
     def _add_failure(
-        summary: RunSummary, name: str, message: str, explanation: str, groups: dict[tuple[str, str], FailureGroup]
+        summary: RunSummary, name: str, reason: str, explanation: str, groups: dict[tuple[str, str], FailureGroup]
     ) -> None:
-        new = FailureGroup(summary.verdict, message, summary, attribution_reason=explanation)
-        group = groups.setdefault((explanation or summary.verdict.value, message), new)
+        nodes = summary.case.spec.node_names()
+        new = FailureGroup(summary.verdict, normalize_reason(reason, nodes), summary, attribution_reason=explanation)
+        group = groups.setdefault((explanation or summary.verdict.value, identify_problem(reason, nodes)), new)
         group.count += 1
         group.fault_counts[name] += 1
         if len(summary.story) < len(group.shortest_run.story):
@@ -158,12 +161,36 @@ def violated_invariants(summary: RunSummary) -> list[str]:
     return list(dict.fromkeys(ids)) or [summary.verdict.value]
 
 
-def normalize_reason(reason: str) -> str:
+def failure_key(summary: RunSummary) -> tuple[Verdict, str]:
+    """Return the identity of a run's failure. Runs with the same key fail in the same way."""
+    reason = summary.reasons[0] if summary.reasons else ""
+    return summary.verdict, identify_problem(reason, summary.case.spec.node_names())
+
+
+def describe_failure(summary: RunSummary) -> str:
+    """Return the first reason of a failed run, without the details that differ between runs."""
+    return normalize_reason(summary.reasons[0], summary.case.spec.node_names())
+
+
+def identify_problem(reason: str, nodes: Collection[str]) -> str:
+    """Return the property and the symptom of ``reason``. If it has no symptom, return its normalized text."""
+    symptom = find_tag(reason, Symptom)
+    if symptom is None or symptom == QUOTED_ERROR:
+        return normalize_reason(reason, nodes)
+    violation = find_tag(reason, Violation)
+    return f"{violation.invariant}: {symptom.name}" if violation is not None else symptom.name
+
+
+def normalize_reason(reason: str, nodes: Collection[str] = ()) -> str:
     """Remove names, numbers and IDs from ``reason``, so that the same failure has the same text in every run.
+
+    ``nodes`` has the names of the cluster's nodes. The lab's default names are always recognized.
 
     Server IDs and pod names are only recognized in the forms ``server ID`` and ``pod NAME``. A message with other
     varying details needs a template in :mod:`harness.cluster.failure_templates`.
     """
+    for name in sorted(nodes, key=len, reverse=True):
+        reason = re.sub(rf"(?<![\w.-]){re.escape(name)}(?![\w-])", "NODE", reason)
     reason = re.sub(r"\b(nb|sb)\b", "DB", reason)
     reason = re.sub(r"\b[0-9a-f]{8}-[0-9a-f-]{27}\b|\b\d+\.\d+\.\d+\.\d+\b", "X", reason)
     for address in find_addresses(reason):  # Only IPv6 addresses remain at this point.

@@ -34,7 +34,7 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
     shortest = replace(summary, reasons=(reason,), story=first_attempt)
     return replace(
         failure,
-        words=normalize_reason(reason),
+        words=normalize_reason(reason, case.spec.node_names()),
         shortest_run=shortest,
         simulated_recording=replace(recording, reasons=(reason,)),
     )

@@ -15,7 +15,7 @@ from harness.errors import BadInput
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import normalize_reason
+from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.worker_pool import StopPredicate, never
 from harness.tape import Edit, ScheduleSource
 
@@ -41,8 +41,8 @@ class ShrinkResult:
 
 def same_failure_predicate(failed: RunSummary) -> FailurePredicate:
     """Return a predicate for runs that fail like ``failed``: the same verdict, and the same kind of first reason."""
-    reason = normalize_reason(failed.reasons[0]) if failed.reasons else ""
-    return lambda s: s.verdict is failed.verdict and bool(s.reasons) and normalize_reason(s.reasons[0]) == reason
+    key = failure_key(failed)
+    return lambda summary: bool(summary.reasons) and failure_key(summary) == key
 
 
 def shrink(
