@@ -31,10 +31,10 @@ class StepReference:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The first thing that went wrong in a run, and how it came about.
+    """The worst thing that went wrong in a run, and how it came about.
 
     Attributes:
-        problem: The first violation. It is "" if the only known problem is that ``stopped_step`` did not finish.
+        problem: The worst violation. It is "" if the only known problem is that ``stopped_step`` did not finish.
         causing_step: The step that caused the problem, or None if no step did.
         other_cause: The cause if it is not a step, such as an injected fault, or "".
         events: The few events that connect the cause with the problem, as (time, description) pairs.

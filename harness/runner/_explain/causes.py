@@ -61,6 +61,7 @@ class CauseFinder:
         self._interference = trace.interference
         self._unlisted_leaders = trace.unlisted_leaders
         self._samples = samples
+        self._view = view
         self._pod_stops = read_pod_stops(lab)
         views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
         self._names = {node.address: node.name for known in views if known is not None for node in known.nodes}
@@ -297,6 +298,18 @@ class CauseFinder:
         return find(lambda act: _deletes_pod_on(act, node) or _can_replace_pods(act))
 
     # -- Pods that cannot start --
+
+    def add_misplaced_pod(self, cause: Cause, loss: QuorumSample, until: float) -> Cause:
+        """Extend ``cause`` if quorum never returned because a member's pod was scheduled on a kicked node."""
+        view = self._view
+        if view is None or all(view.central_pod(self._name(host)) is not None for host in loss.members):
+            return cause
+        for node in view.labelled():
+            is_kicked = node.address not in loss.members and self._find_kick(loss.database, node.address, until)
+            if is_kicked and view.central_pod(node.name) is not None:
+                text = f"{node.name} was kicked but still has the label, so it has the pod that a member needs"
+                return replace(cause, events=(*cause.events, (until, text)), remedy=remedies.UNLABEL_KICKED_NODE)
+        return cause
 
     def explain_lost_label(self, node: str, until: float) -> Cause | None:
         """Return why the member on ``node`` has no label, or None if no recorded change removed the label."""

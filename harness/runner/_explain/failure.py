@@ -1,4 +1,4 @@
-"""Select the first problem of a failed run, and assemble its explanation."""
+"""Select the worst problem of a failed run, and assemble its explanation."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import SetBy
 from harness.errors import WaitTimeout
 from harness.invariants import Violation
+from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, WorstMargin
 from harness.procedures.steps import ClearFiles
@@ -52,12 +53,12 @@ class FailureExplainer:
         self._names_step_classes = names_step_classes
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
-        """Explain the first of ``violations``, or else the step that did not finish, or else the first end problem.
+        """Explain the worst of ``violations``, or else the step that did not finish, or else the first end problem.
 
         ``violations`` occurred during the run, and ``end_problems`` describe what is wrong after it.
         """
         if violations:
-            return self._explain_violation(min(violations, key=lambda violation: violation.at or 0.0))
+            return self._explain_worst(sorted(violations, key=lambda violation: violation.at or 0.0), end_problems)
         if self._trace.stops and not self._trace.has_finished:
             return self._explain_stop(self._trace.stops[0])
         return self._explain_end_state(end_problems[0])
@@ -78,13 +79,30 @@ class FailureExplainer:
         """Return the faults that were injected during the run."""
         return self._causes.list_faults(self._ended)
 
+    def _explain_worst(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
+        """Explain the worst damage. ``violations`` must be in chronological order."""
+        first = violations[0]
+        loss = next((found for found in violations if rate_damage(str(found)) is Damage.QUORUM), None)
+        if rate_damage(str(first)) is Damage.DATA:
+            return self._explain_violation(first)
+        explanation = self._explain_violation(loss or first)
+        if loss is not None and loss is not first:
+            earlier = first.at or 0.0, f"{first.text.removeprefix('operator: ')} ({first.invariant})"
+            explanation = replace(explanation, events=select_events([earlier, *explanation.events]))
+        # Lost data has no cause of its own, so it keeps that of the violation which preceded it.
+        problems = (*map(str, violations), *end_problems)
+        if lost := next((problem for problem in problems if rate_damage(problem) is Damage.DATA), None):
+            explanation = replace(explanation, problem=f"{lost}; before that, {explanation.problem}")
+        return explanation
+
     def _explain_violation(self, violation: Violation) -> Explanation:
         at = violation.at or 0.0
         if violation.invariant in (QuorumMargin.id, WorstMargin.id):
             for sample in self._samples:
                 is_same = sample.database is violation.database and at <= sample.at <= at + PREDICTION_SECONDS
                 if is_same and sample.margin < 0:
-                    return self._explain_quorum_loss(sample)
+                    # A later outage may be due to a fault, so prefer it only in a run without one.
+                    return self._explain_quorum_loss(sample if self.list_faults() else self._find_lasting_loss(sample))
         change = next((change for change in self._trace.changes if violation in change.violations), None)
         remedy = remedies.BY_PROPERTY.get(violation.invariant)
         if change is None:
@@ -102,12 +120,23 @@ class FailureExplainer:
         problem = f"{violation.text.removeprefix('operator: ')} (at {format_clock(at)}, {violation.invariant})"
         return self._add_stops(self._assemble(problem, cause), since=at)
 
+    def _find_lasting_loss(self, first: QuorumSample) -> QuorumSample:
+        """Return the quorum loss that never ended, if there is one. Otherwise, return ``first``."""
+        lasting = None
+        for sample in self._samples[self._samples.index(first) :]:
+            if sample.database is first.database:
+                lasting = (lasting or sample) if sample.margin < 0 else None
+        return lasting or first
+
     def _explain_quorum_loss(self, loss: QuorumSample) -> Explanation:
         later = [sample for sample in self._samples[self._samples.index(loss) :] if sample.database is loss.database]
         recovered_at = next((sample.at for sample in later if sample.margin >= 0), None)
         counts = f"{len(loss.running)} of {len(loss.members)} voters running"
         problem = f"{describe_quorum_loss(loss.database, loss.at, recovered_at, self._ended)} ({counts})"
-        return self._add_stops(self._assemble(problem, self._causes.explain_quorum_loss(loss)), since=loss.at)
+        cause = self._causes.explain_quorum_loss(loss)
+        if recovered_at is None:
+            cause = self._causes.add_misplaced_pod(cause, loss, self._ended)
+        return self._add_stops(self._assemble(problem, cause), since=loss.at)
 
     def _explain_stop(self, stop: Stop) -> Explanation:
         if stop.step is None:

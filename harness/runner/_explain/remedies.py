@@ -35,6 +35,7 @@ ROLL_ONE_POD = Remedy(
     "SetMinReadySeconds, PauseRollout, RollNextPod",
 )
 DELETE_ONE_POD = Remedy("delete one pod at a time, and only while all other members are running", "AwaitInOrder")
+CHECK_BEFORE_STOP = Remedy("run ovnswap check stop NODE --wait 15m before each drain, reboot or pod deletion")
 KICK_WHILE_DOWN = Remedy(
     "kick only the departing member, and only while all others are running", "AwaitInOrder, Remove"
 )
@@ -46,6 +47,10 @@ DELETE_FILES_LAST = Remedy("delete a node's files only after it has left both da
 KEEP_MEMBER_STARTABLE = Remedy("a member needs its label, a replica and its address in NODE_IPS until it is kicked")
 KICK_FROM_BOTH = Remedy("a kick ends the pod's other server too, so kick the member from nb and sb in a row", "Remove")
 KICK_DEPARTING = Remedy("kick the departing member from nb and sb before any step that needs all members", "Remove")
+UNLABEL_KICKED_NODE = Remedy(
+    "remove the label from the old node before any pod is replaced, and restart the pods while all voters exist",
+    "Unlabel, RollNextPod",
+)
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
 RESUME_AFTER_FAULT = Remedy(
