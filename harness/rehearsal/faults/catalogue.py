@@ -20,6 +20,7 @@ class OperatorFault(Enum):
     - PAUSES suspends the operator for ten minutes.
     - LOST_ANSWER drops the response to the next change, which still takes effect.
     - LOST_EXEC does the same for the next command in a pod or on a node.
+    - FAILED_CALL makes the next request fail before it reaches the cluster.
     - STALE returns an outdated view for the next few polls.
 
     Interference:
@@ -43,6 +44,7 @@ class OperatorFault(Enum):
     PAUSES = "pauses"
     LOST_ANSWER = "lost-answer"
     LOST_EXEC = "lost-exec"
+    FAILED_CALL = "failed-call"
     STALE = "stale"
     SECOND = "second"
     OTHER = "other"
@@ -174,6 +176,11 @@ _OPTIONAL_FAULTS = (
         "the old node loses power permanently, and its Node object is deleted (only if selected by name)",
         ((0.0, _F.NODE_DOWN),),
         hands=OperatorFault.NODE_DELETED,
+    ),
+    NamedFault(
+        "failed-call",
+        "the next call fails without reaching the cluster (for a plan, only if selected by name)",
+        hands=OperatorFault.FAILED_CALL,
     ),
 )
 

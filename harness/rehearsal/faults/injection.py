@@ -153,6 +153,7 @@ class FaultInjector(ExecutorWrapper):
         self._dead = False
         self._methods_losing_response: tuple[str, ...] = ()
         self._lost_response_fault: InjectedFault | None = None
+        self._failing_call: InjectedFault | None = None
         self._stale_views: list[ClusterView] = []
         self._stale_view_fault: InjectedFault | None = None
         self._active_operator_faults: dict[OperatorFault, tuple[InjectedFault, float]] = {}
@@ -221,6 +222,7 @@ class FaultInjector(ExecutorWrapper):
             self._on_injection_point(lambda _hit: True)
         self._dead = False
         self._methods_losing_response = ()
+        self._failing_call = None
         self._stale_views.clear()
         self._active_operator_faults.clear()
         self._pending_faults.clear()
@@ -281,6 +283,9 @@ class FaultInjector(ExecutorWrapper):
         if not self._has_step_acted and not is_transfer_outside_action():
             self._has_step_acted = True
             self.monitor.check_precondition(self._lab.view())
+        if self._failing_call is not None:
+            self._failing_call.changed, self._failing_call = True, None
+            raise Inconclusive("the request failed", why="the change may or may not have taken effect")
         self.monitor.sent.append(str(action))
         result = action.apply_to(self._lab)
         first, self._changed = not self._changed, True
@@ -397,6 +402,7 @@ class FaultInjector(ExecutorWrapper):
             or self._awaiting_election
             or self._stale_views
             or self._methods_losing_response
+            or self._failing_call
             or self._dead
             or self._active_operator_faults
         )
@@ -481,11 +487,8 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.PAUSES:
                 injected.changed = True
                 self._pause_operator()
-            case OperatorFault.LOST_ANSWER | OperatorFault.LOST_EXEC:
-                self._lost_response_fault = injected
-                self._methods_losing_response = (
-                    MUTATING_METHODS if operator_fault is OperatorFault.LOST_ANSWER else EXEC_METHODS
-                )
+            case OperatorFault.LOST_ANSWER | OperatorFault.LOST_EXEC | OperatorFault.FAILED_CALL:
+                self._disturb_next_call(injected, operator_fault)
             case OperatorFault.STALE:
                 old = self._view_before_previous_step or self._view_before_step
                 self._stale_view_fault = injected
@@ -518,6 +521,15 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied
+
+    def _disturb_next_call(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
+        if operator_fault is OperatorFault.FAILED_CALL:
+            self._failing_call = injected
+            return
+        self._lost_response_fault = injected
+        self._methods_losing_response = (
+            MUTATING_METHODS if operator_fault is OperatorFault.LOST_ANSWER else EXEC_METHODS
+        )
 
     def _pause_operator(self) -> None:
         """Advance time for this operator while concurrent operators keep running."""

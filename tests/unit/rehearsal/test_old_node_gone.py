@@ -21,7 +21,7 @@ def run(request: PlanRequest, step: int, down: tuple[str, ...] = ()) -> single_r
 
 
 def test_fault_is_not_selected_by_default() -> None:
-    assert SELECTABLE_FAULTS.keys() - FAULTS.keys() == {"old-node-gone"}
+    assert SELECTABLE_FAULTS.keys() - FAULTS.keys() == {"old-node-gone", "failed-call"}
 
 
 @pytest.mark.slow
