@@ -24,6 +24,7 @@ from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violatio
 from harness.procedures._node_stop import check_live_stop
 from harness.procedures._stop_checks import is_allowed
 from harness.procedures.plan import Plan
+from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
 from harness.runner import Pace, Progress, RunResult
 from harness.runner._explain.failure import FailureExplainer
@@ -414,8 +415,9 @@ def assert_end(outcome: Outcome) -> None:
         ExemptedViolation(_procedure_label(outcome.result.plan), *item) for item in first_messages.items()
     ]
     violations = non_exempt_violations(outcome)
-    if violations:
-        lines = [str(violation) for violation in violations]
+    verdict, reasons = give_verdict(RunFindings.from_problems([str(violation) for violation in violations]))
+    if verdict in FAILING_VERDICTS:
+        lines = list(reasons)
         if outcome._session is not None:
             during_run = [violation for violation in violations if violation.at is not None]
             explanation = outcome._session._explain(during_run, lines)

@@ -18,6 +18,8 @@ MUTATING_METHODS = (
 A monitored session rejects any other change.
 """
 
+STOP_SERVERS = "stop_servers"
+"""The action that stops the servers on a node without deleting their pod, such as a reboot. Only programs have it."""
 
 OPERATOR = "operator"
 """The name of the actor that runs the procedure under test. Other operators and automation have different names."""

@@ -16,7 +16,7 @@ from harness.cluster.problem_tags import ProblemKind, SetBy, ValueMismatch
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.saved_fields import original_min_ready_seconds
-from harness.invariants.actions import AUTOMATION, Ending, OperatorAction
+from harness.invariants.actions import AUTOMATION, STOP_SERVERS, Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
@@ -71,22 +71,42 @@ def _lists_server(status: MemberStatus, server: ServerEntry) -> bool:
 
 
 class QuorumMargin(Invariant):
-    """Checks the cluster's actual state before each kick, pod deletion, file removal and rollout resumption."""
+    """Checks the cluster's actual state before each kick, pod deletion, reboot, file removal and rollout.
+
+    A member that failed less than :attr:`RunContext.reaction_seconds` ago still counts as live, because the procedure
+    has had no time to see that failure.
+    """
 
     id = "P1"
     statement = "An action stops or removes a server only if the remaining live members form a quorum."
     source = "Raft 4.4; etcd's strict reconfiguration check, which OVSDB lacks"
     end_grade = Grade.ORDER
 
+    def begin(self) -> None:
+        self._last_seen_live: dict[tuple[Database, str], float] = {}
+
+    def on_look(self, view: ClusterView) -> None:
+        for database in DATABASES if self.context.reaction_seconds else ():
+            for host in _current_standing(view, database).live:
+                self._last_seen_live[database, host] = view.at
+
     def on_act(self, act: OperatorAction) -> None:
         if self.context.waived or not act.is_own:
             return
         for database in DATABASES:
-            after = _standing_after(act, database)
-            if after is not None and after.margin < 0 <= _current_standing(act.view, database).margin:
+            now = _current_standing(act.view, database)
+            visible = Standing(now.members, now.live | self._find_unnoticed_failures(database, act.at))
+            after = _standing_after(act, database, visible)
+            if after is not None and after.margin < 0 <= now.margin:
                 live = len(after.live & set(after.members))
                 counts = f"live members: {live} of {len(after.members)}, required: {after.needed}"
-                self.report_violation(f"{act.actor}: {act} would leave {database} without quorum ({counts})", database)
+                text = f"{act.actor}: {act} would leave {database} without quorum ({counts})"
+                self.report_violation(with_symptom(text, f"unsafe {act.what}"), database)
+
+    def _find_unnoticed_failures(self, database: Database, at: float) -> frozenset[str]:
+        """Return the hosts that the procedure may still take to be live at the time ``at``."""
+        since = at - self.context.reaction_seconds
+        return frozenset(host for (db, host), seen in self._last_seen_live.items() if db is database and seen > since)
 
     def at_end(self, end: EndState) -> Iterable[str]:
         problems = []
@@ -104,9 +124,8 @@ def _current_standing(view: ClusterView, database: Database) -> Standing:
     return Standing(health.member_hosts(view, database), live)
 
 
-def _standing_after(action: OperatorAction, database: Database) -> Standing | None:
+def _standing_after(action: OperatorAction, database: Database, now: Standing) -> Standing | None:
     """Return the members and live servers after ``action``, or None if it neither stops nor removes a server."""
-    now = _current_standing(action.view, database)
     if action.what == "kick" and action.database is database:
         entry = kicked_host(action)
         if entry is None:
@@ -129,10 +148,32 @@ def _stopped_hosts(action: OperatorAction) -> frozenset[str]:
         return frozenset(() if victim is None or victim.address is None else (victim.address,))
     if action.what == "delete_pods" and action.arguments[0] == CENTRAL:
         return frozenset(pod.address or "" for pod in central)
-    if action.what == "remove_directory":
+    if action.what in ("remove_directory", STOP_SERVERS):
         node = view.node(str(action.arguments[0]))
         return frozenset((node.address,)) if node is not None else frozenset()
-    return frozenset()
+    return _find_first_restart(view) if _starts_rollout(action) else frozenset()
+
+
+def _find_first_restart(view: ClusterView) -> frozenset[str]:
+    """Return the host whose pod a new rollout deletes first, but only while a member is down.
+
+    If all members are running, P2 checks the actual result of the rollout, which needs no prediction.
+    """
+    if not any(health.is_down(view, host) for host in health.all_member_hosts(view)):
+        return frozenset()
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+    first = min(pods, key=lambda pod: rollout_order.deletion_sort_key(view, pod), default=None)
+    return frozenset((first.address,)) if first is not None and first.ready and first.address else frozenset()
+
+
+def _starts_rollout(action: OperatorAction) -> bool:
+    """Check whether ``action`` changes the pod template of ovn-central while its rollout is not paused."""
+    if action.what not in ("set_env", "restart_rollout") or action.arguments[1] != CENTRAL:
+        return False
+    central = action.view.workload(CENTRAL)
+    if central is None or central.paused or central.available < central.replicas:
+        return False  # A rollout deletes no Ready pod while another pod is unavailable.
+    return action.what == "restart_rollout" or central.env.get(str(action.arguments[2])) != action.arguments[3]
 
 
 class WorstMargin(Invariant):
@@ -208,7 +249,7 @@ class WorstMargin(Invariant):
             self.excused.add(database)
             self.context.exempt_quorum_loss(at)
         elif at > self.context.excused_until and not self.context.waived:
-            self.report_violation(message, database)
+            self.report_violation(with_symptom(message, "quorum lost"), database)
 
 
 class KickPrecondition(Invariant):
@@ -232,7 +273,9 @@ class KickPrecondition(Invariant):
         if departing and host != departing and not kicks_stale_member(act):
             problems.append(f"the member to remove is {departing}")
         leaders = [pair for pair in view.leaders(database) if pair[1].cluster_id not in self.context.strangers]
-        if len(leaders) != 1:
+        if self.context.has_unnoticed_fault:
+            pass  # The fault may have changed the leader after the procedure checked it.
+        elif len(leaders) != 1:
             leader_list = ", ".join(f"{node} in term {status.term}" for node, status in leaders)
             problems.append(f"there are several leaders: {leader_list}" if leaders else "there is no leader")
         else:

@@ -14,6 +14,13 @@ FAULT_GRACE_SECONDS = 180.0
 During it, the kubelet may restart other servers, because their probes failed while there was no quorum.
 """
 
+REACTION_SECONDS = 15.0
+"""The time that a script or an operator needs to notice a failed member, in seconds on the executor's clock.
+
+The leader's status shows a failure only as the age of the member's last message. This allows for a check that accepts
+an age of ten seconds, and for five seconds between that check and the next change.
+"""
+
 
 def foreign_cluster_ids(view: ClusterView) -> frozenset[str]:
     """Return the Raft cluster IDs in ``view`` that differ from the main cluster of their database.
@@ -97,6 +104,16 @@ class RunContext:
     """The state of the Raft clusters, reconstructed from the records that their servers have written."""
     has_quorum_events: bool = False
     """Whether the backend reports each change of quorum. If it does not, quorum is derived from the polled views."""
+    reaction_seconds: float = 0.0
+    """How long a member must have been down before the procedure is expected to know that (P1, P3).
+
+    It is 0 for a plan, because the runner queries every server immediately before each step.
+    """
+
+    @property
+    def has_unnoticed_fault(self) -> bool:
+        """Whether a fault started or ended so recently that the procedure has had no time to see its effect."""
+        return self.disturbed >= 0 and 0 <= self.at - self.disturbed < self.reaction_seconds
 
     @property
     def has_recent_fault(self) -> bool:

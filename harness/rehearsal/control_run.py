@@ -24,6 +24,7 @@ A procedure that stops too many members therefore cannot blame the fault for the
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -340,7 +341,7 @@ def has_same_role(summary: RunSummary, context: FaultContext, other: FaultContex
 def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     """Return whether the control run (the same fault on an idle cluster) fails like ``summary``, or worse.
 
-    It must violate every property that the run violated, and one of its reasons must match the run's first reason. If
+    It must violate every property that the run violated, and one of its reasons must match the run's earliest one. If
     the run ended without quorum, the control run must also end without quorum.
     """
     if summary.ends_without_quorum and not control.ends_without_quorum:
@@ -351,7 +352,14 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     violated |= {secondary for primary in violated for secondary in SECONDARY_VIOLATIONS.get(primary, ())}
     if not set(violated_invariants(summary)) <= violated:
         return False
-    return any(_is_same_problem(summary.reasons[0], reason) for reason in control.reasons)
+    # The reasons start with the worst damage, which can be a chance consequence of the earliest violation.
+    first = min(summary.reasons, key=_find_time) if summary.verdict is Verdict.UNSAFE else summary.reasons[0]
+    return any(_is_same_problem(first, reason) for reason in control.reasons)
+
+
+def _find_time(reason: str) -> float:
+    violation = find_tag(reason, Violation)
+    return violation.at if violation is not None and violation.at is not None else math.inf
 
 
 def _is_same_problem(first: str, second: str) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView
@@ -15,7 +15,8 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo
 from harness.executor import FileContents, LabExecutor, WaitTimeout, _find_method
-from harness.invariants import CATALOGUE, EndState, Grade, Monitor, RunContext, Violation
+from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
+from harness.invariants._damage import rate_damage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
@@ -23,7 +24,7 @@ from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
-from harness.util.tagged_text import tag
+from harness.util.tagged_text import find_tag, tag
 
 CONVERGENCE_TIMEOUT = 600.0
 """The simulated seconds within which the cluster must become healthy after all faults have ended."""
@@ -59,6 +60,55 @@ class Verdict(Enum):
 
 
 FAILING_VERDICTS = (Verdict.UNSAFE, Verdict.STUCK)
+
+
+@dataclass(frozen=True, slots=True)
+class RunFindings:
+    """What happened in one run, regardless of whether the procedure was a plan, a script or a runbook.
+
+    Attributes:
+        unsafe: The violations of safety properties, in chronological order.
+        leftovers: The problems in the final state, except those that an acceptable stop leaves behind.
+        stop: The reasons why the procedure gave up, or None if it did not.
+        is_void: Whether faults were injected, but none of them had an effect.
+    """
+
+    unsafe: Sequence[str] = ()
+    leftovers: Sequence[str] = ()
+    stop: Sequence[str] | None = None
+    is_void: bool = False
+
+    @classmethod
+    def from_problems(cls, problems: Sequence[str], stop: Sequence[str] | None = None) -> RunFindings:
+        """Sort ``problems``, which are formatted violations and health problems, by their grade."""
+        unsafe = [problem for problem in problems if is_safety_violation(problem)]
+        return cls(unsafe, [problem for problem in problems if not is_safety_violation(problem)], stop)
+
+
+def is_safety_violation(problem: str) -> bool:
+    """Return whether the message ``problem`` is a violation with the grade ``Grade.SAFETY``."""
+    violation = find_tag(problem, Violation)
+    if violation is None:
+        return False
+    # A property that the user added is not in the catalogue, and has the default grade.
+    invariant = next((known for known in CATALOGUE if known.id == violation.invariant), Invariant)
+    is_in_end_state = violation.at is None
+    return ((invariant.end_grade if is_in_end_state else None) or invariant.grade) is Grade.SAFETY
+
+
+def give_verdict(findings: RunFindings) -> tuple[Verdict, tuple[str, ...]]:
+    """Return the verdict of a run and its reasons. Every form of procedure gets its verdict from this function.
+
+    The worst damage comes first. A procedure's own error precedes the work that it therefore left undone.
+    """
+    if findings.is_void:
+        return Verdict.VOID, INEFFECTIVE_RUN_REASONS
+    reasons = (*sorted(findings.unsafe, key=rate_damage), *(findings.stop or ()), *findings.leftovers)
+    if findings.unsafe:
+        return Verdict.UNSAFE, reasons
+    if findings.leftovers:
+        return Verdict.STUCK, reasons
+    return (Verdict.DONE if findings.stop is None else Verdict.REFUSED), reasons
 
 
 class Oracle:
@@ -118,6 +168,9 @@ class Oracle:
         ``hits`` indicates whether each fault had an effect. ``plan`` creates the plan again, or raises
         :class:`NothingToDo`.
         """
+        return give_verdict(self._collect_findings(hits, history, plan))
+
+    def _collect_findings(self, hits: Sequence[bool], history: History | None, plan: Callable[[], Plan]) -> RunFindings:
         self.context.hits = list(hits)
         end = replace(self._read_end_state(history), tool=check_files(self._lab))
         self.observer.look(end.view)
@@ -126,10 +179,10 @@ class Oracle:
         self.ends_without_quorum = tolerance < 0
         invalid = self.monitor.at_end(end, (Grade.RUN,)) + self.monitor.violations_with_grade(Grade.RUN)
         if any(violation.invariant == "M2" for violation in invalid):
-            return Verdict.VOID, INEFFECTIVE_RUN_REASONS
+            return RunFindings(is_void=True)
         unsafe = self.monitor.violations_with_grade(Grade.SAFETY) + self.monitor.at_end(end, (Grade.SAFETY,))
         if unsafe:
-            return Verdict.UNSAFE, _format_violations(unsafe)
+            return RunFindings(unsafe=_format_violations(unsafe))
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
         # left broken, the other nodes must still become healthy, unless a disk lost data.
         must_finish = (
@@ -148,15 +201,15 @@ class Oracle:
             reason = self.reason
             if self._changed:
                 reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
-            return Verdict.REFUSED, (reason,)
+            return RunFindings(stop=(reason,))
         problems = partial_heal.problems(end.view, self.unhealed_nodes) or _format_violations(
             self._end_state_violations(end, history)
         )
         if not problems:
             problems = _format_violations(invalid + self._check_idempotence(plan))
         if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._new_node, problems):
-            return Verdict.REFUSED, explained
-        return (Verdict.STUCK, tuple(problems)) if problems else (Verdict.DONE, ())
+            return RunFindings(stop=explained)
+        return RunFindings(leftovers=problems)
 
     def _end_state_violations(self, end: EndState, history: History | None) -> list[Violation]:
         """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""

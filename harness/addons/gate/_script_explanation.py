@@ -7,7 +7,9 @@ from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, Scri
 from harness.cluster import Database
 from harness.cluster._explanation import Explanation
 from harness.cluster._pod_stops import StopReason
-from harness.cluster.recording import Recording
+from harness.cluster.recording import MarkKind, Recording
+from harness.invariants.base import find_violation_time
+from harness.rehearsal.verdict import is_safety_violation
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import REPORTING_DELAY, describe_pod_stop
 from harness.runner._explain.failure import RECENT_CHANGES, describe_quorum_loss, select_events
@@ -28,11 +30,18 @@ def explain_script_quorum_loss(run: ScriptRun) -> Explanation | None:
     The events name the script's lines. The explanation has no cause, because the gate determines that line separately.
     """
     recording = run.judged.recording
+    # Skip an earlier outage that a fault caused on its own.
+    since = (
+        min((find_violation_time(failure) or 0 for failure in run.failures if is_safety_violation(failure)), default=0)
+        - 1
+    )
     losses = [
         (margin.at, database)
         for database, margins in recording.margins.items()
         for margin in margins
-        if margin.tolerated_failures in NO_QUORUM_MARGINS and str(database) not in run.leaderless_databases
+        if margin.tolerated_failures in NO_QUORUM_MARGINS
+        and str(database) not in run.leaderless_databases
+        and margin.at >= since
     ]
     if not run.has_lost_quorum or not losses:
         return None
@@ -51,10 +60,13 @@ def explain_script_quorum_loss(run: ScriptRun) -> Explanation | None:
     ]
     events = [(change.at, describe_change(change)) for change in changes]
     events += [action for action in run.container_actions if action[0] <= at]
+    events += [(mark.at, mark.words) for mark in recording.marks if mark.kind is MarkKind.FAULT and mark.at <= at]
     events += [event for stop in stops for event in describe_pod_stop(stop)]
 
     remedy = _REMEDIES.get(stops[0].reason) if stops else None
-    if remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD) and len(voters) <= 2:
+    if run.has_injected_fault and remedy in (None, remedies.DELETE_ONE_POD):
+        remedy = remedies.KICK_WHILE_DOWN if run.suspect_change in kicks else remedies.CHECK_BEFORE_STOP
+    elif remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD) and len(voters) <= 2:
         remedy = remedies.RESTART_BEFORE_KICK if kicks else remedies.ADD_VOTER_FIRST
     return Explanation(
         problem,

@@ -106,8 +106,8 @@ def _failed_properties(run: RunSummary) -> list[str]:
     properties = []
     for reason in run.reasons:
         (name,) = violated_invariants(replace(run, reasons=(reason,)))
-        properties.append(normalize_reason(reason) if name == run.verdict.value else name)
+        properties.append(normalize_reason(reason, run.case.spec.node_names()) if name == run.verdict.value else name)
     if run.case.wanted.procedure == ProcedureName.SCRIPT and run.verdict is Verdict.UNSAFE and run.lowest < 0:
-        # A script's run records quorum loss only in `lowest`, so add the ID that a plan's run would report.
+        # The replay runs the parsed steps at another pace, so a different rule may be the first to report the loss.
         properties.insert(0, WorstMargin.id)
     return properties or [run.verdict.value]

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
+from itertools import product
 from math import inf
 from pathlib import Path
 
@@ -47,6 +48,7 @@ from harness.rehearsal.worker_pool import campaign, is_cancelled, never
 from harness.report._exposure_text import exposure_data, exposure_facts
 from harness.report.json_data import dump
 from harness.report.rehearsal_text import event_log_lines, summary_data
+from harness.runner._explain.remedies import CHECK_BEFORE_STOP
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
@@ -67,9 +69,11 @@ NO_PROGRAM = re.compile(
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
 MISSING_DEPENDENCY = re.compile(
-    rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*|^(?:(?:ba)?sh|sed|python3?|error): .*[Nn]o such file or directory.*"
+    rf"{NO_PROGRAM.pattern}|^(?:(?:ba)?sh|sed|python3?|error): .*[Nn]o such file or directory.*"
 )
-"""Output that indicates that a script needs a program, file or object that the lab does not have."""
+"""Output that indicates that a script needs a program or file that the lab does not have."""
+FAILED_CALL = "failed-call"
+"""The fault that makes one call of the script fail."""
 DEFAULT_FAULT_RUNS = 12
 """The default number of runs with a fault. It is small because each run takes seconds."""
 
@@ -193,7 +197,7 @@ class ScriptResults:
     @property
     def coverage(self) -> tuple[int, int]:
         """The number of (fault type, cluster change) combinations that were tested, and the number that exist."""
-        return len({(hit.step, hit.trouble) for hit, _ in self.hurt}), len(self.calm.changes) * len(FAULTS)
+        return len({(hit.step, hit.trouble) for hit, _ in self.hurt}), count_first_round(len(self.calm.changes))
 
     @property
     def coverage_level(self) -> str:
@@ -207,7 +211,7 @@ class ScriptResults:
     def exit_code(self) -> ExitCode:
         if self.stopped:
             return ExitCode.INTERRUPTED
-        if self.calm.failures or self.failed_runs or any(finding.rule == WILL_FAIL for finding in self.branches):
+        if self.calm.verdict[1] or self.failed_runs or any(finding.rule == WILL_FAIL for finding in self.branches):
             return ExitCode.FAILED
         return ExitCode.OK if self.hurt and not (self.unsupported_commands or self.branches) else ExitCode.INCONCLUSIVE
 
@@ -285,7 +289,8 @@ def lint_idle_program(
 def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
     """Raise :class:`BadInput` if the program needs a program, file or object that the lab does not have.
 
-    This is detected from the error messages in the output of the fault-free run ``calm``.
+    Programs and files are detected from the error messages in the output of the fault-free run ``calm``. An object is
+    missing if the lab never had it, unless the program suppresses that error because the object is optional.
     """
     missing = (NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.has_harmed_cluster else MISSING_DEPENDENCY).search(
         calm.output
@@ -294,10 +299,11 @@ def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
     # cannot explain the loss of quorum or data.
     if not (missing or calm.has_lost_quorum or calm.judged.end.lost):
         missing = NO_MANIFEST.search(calm.output)
-    if missing:
-        raise BadInput(
-            f"{subject.file} needs a program, file or object that the lab does not have", why=missing[0].strip()
-        )
+    errors = [missing[0].strip()] if missing else []
+    if not (calm.refused or calm.has_harmed_cluster):
+        errors += [error for error in calm.unknown_objects if error in calm.output]
+    if errors:
+        raise BadInput(f"{subject.file} needs a program, file or object that the lab does not have", why=errors[0])
 
 
 def require_changes(path: Path, calm: ScriptRun) -> None:
@@ -344,19 +350,26 @@ def enumerate_script_faults(
 ) -> list[PlannedFault]:
     """Return all single faults for a script that makes ``changes`` changes to the cluster ``spec``.
 
-    Each fault type is injected on each member before, during and after each change. The list is ordered so that its
-    first entries already cover all changes and as many fault types as possible. It includes the ``additional`` faults.
+    Each node fault is injected on each member before the script starts, and before, during and after each change. The
+    call that makes each change fails once, and so does the call after it. The list is ordered so that its first entries
+    already cover all changes and as many fault types as possible. It includes the ``additional`` faults.
     """
     members = spec.node_names()[: spec.members]
-    cases = [
-        Case(SCRIPT_REQUEST, spec, (PlannedFault(number, position, fault, node),), seed)
-        for number in range(1, changes + 1)
-        for fault in FAULTS
-        for position in (Position.BEFORE, Position.DURING, Position.AFTER)
-        for node in members
-    ]
-    cases += [Case(SCRIPT_REQUEST, spec, (hit,), seed) for hit in additional]
-    return [case.hits[0] for case in order_in_rounds(cases)]
+    points = [(0, Position.BEFORE)]
+    points += product(range(1, changes + 1), (Position.BEFORE, Position.DURING, Position.AFTER))
+    hits = [PlannedFault(*point, fault, node) for point in points for fault in FAULTS for node in members]
+    hits += [PlannedFault(*point, FAILED_CALL) for point in points if point[1] is not Position.DURING]
+    cases = [Case(SCRIPT_REQUEST, spec, (hit,), seed) for hit in (*hits, *additional)]
+    ordered = [case.hits[0] for case in order_in_rounds(cases)]
+    # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
+    # Use two members, because one of them may be the node that the script removes.
+    down = [PlannedFault(0, Position.BEFORE, "node-loss", node) for node in members[1:3]]
+    return list(dict.fromkeys([*down, *ordered]))
+
+
+def count_first_round(changes: int) -> int:
+    """Return the number of combinations of a fault type with the start of a script or with one of its ``changes``."""
+    return (changes + 1) * (len(FAULTS) + 1)
 
 
 def rehearse_script(
@@ -375,7 +388,7 @@ def rehearse_script(
         notify(f"fault-free run: {summarize_run(baseline)}")
         at_lowest = find_lowest_tolerance_faults(baseline, FAULTS)
         all_faults = enumerate_script_faults(case.spec, len(baseline.changes), case.seed, at_lowest)
-        chosen = [] if baseline.failures else all_faults[: runs if runs is not None or budget else DEFAULT_FAULT_RUNS]
+        chosen = [] if baseline.verdict[1] else all_faults[: runs if runs is not None or budget else DEFAULT_FAULT_RUNS]
         cases = (replace(case, hits=(hit,)) for hit in chosen)
         outcomes = [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, started_at + (budget or inf))]
         fault_runs = tuple(
@@ -424,8 +437,8 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         f"method:  {clean(format_execution_method(tried.execution_method))}",
         f"result:  without faults: {summarize_run(baseline)}",
     ]
-    report += [f"BROKEN:  {clean(fault)}" for fault in baseline.failures]
-    if baseline.failures:
+    report += [f"BROKEN:  {clean(fault)}" for fault in baseline.verdict[1]]
+    if baseline.verdict[1]:
         report += [
             "         no faults were injected, because the fault-free run failed",
             "output:",
@@ -477,7 +490,11 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "way": tried.execution_method,
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
-        "calm": {"exitCode": tried.calm.code, "changes": len(tried.calm.changes), "broken": list(tried.calm.failures)},
+        "calm": {
+            "exitCode": tried.calm.code,
+            "changes": len(tried.calm.changes),
+            "broken": list(tried.calm.verdict[1]),
+        },
         "exposure": exposure_data(
             measure_script_exposure(tried.calm), _measure_failure_cost(tried), lambda case: f"--at {case.hits[0]}"
         ),
@@ -536,10 +553,31 @@ def lint_script_run(
                 subject.file, 0, f"the program kicks a member even when another member ({remaining[-1]}) is down"
             )
             result.append(_locate_finding(finding, calm.changes[kick - 1]))
+    if procedure is None and not kick:
+        result += _lint_unchecked_stop(subject, spec, calm, again)
     # A Deployment has its own progress deadline, but a DaemonSet does not.
     unbounded_wait = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"
     waits = (check_missing_timeout(subject, call) for call in calm.calls if re.search(unbounded_wait, call.typed))
     return tuple(dict.fromkeys([*result, *(item for item in waits if item is not None)]))
+
+
+def _lint_unchecked_stop(
+    subject: Subject, spec: ClusterSpec, calm: ScriptRun, again: RerunCallback
+) -> list[LintFinding]:
+    """Warn if a maintenance program stops a member although another member is down."""
+    members = spec.node_names()[: spec.members]
+    stopped = calm.stopped_nodes[:1]
+    if not stopped or len(members) != 3 or calm.failures or spec.down or spec.begin:
+        return []
+    down = [name for name in members if name not in stopped][-1]
+    rerun = again(replace(spec, down=(down,)), len(calm.changes))
+    if not rerun.has_lost_quorum or (change := rerun.suspect_change) is None:
+        return []
+    why = f"it stops a member even when another member ({down}) is down, which loses quorum"
+    finding = build_line_finding(
+        WILL_FAIL, change.file or subject.file, change.line, change.typed, CHECK_BEFORE_STOP.text, why
+    )
+    return [replace(finding, level=WARNING)]
 
 
 def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]:
@@ -635,7 +673,9 @@ def find_causing_change(
     after which quorum is still lost.
     """
     blamed, procedure = ran.suspect_change, runbook_from_run(subject, ran)
-    if blamed is None or not ran.has_harmed_cluster or (ran.mistake and ran.mistake.change == blamed.number):
+    if blamed is None or ran.has_given_up or not ran.has_harmed_cluster:
+        return blamed
+    if ran.mistake and ran.mistake.change == blamed.number:
         return blamed
     kicked = {number for number, step in ran.made if isinstance(step, steps.Kick)}
     kicks = (change for change in ran.changes[: blamed.number or None] if "cluster/kick" in change.what)

@@ -261,13 +261,15 @@ class _ScriptRunner:
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
-        hits, count = as_is.enumerate_script_faults(largest, changes, None, at_lowest), changes * len(FAULTS)
+        hits, count = as_is.enumerate_script_faults(largest, changes, None, at_lowest), as_is.count_first_round(changes)
         hits[:count] = sorted(hits[:count], key=lambda hit: hit.step not in changed)
         first = fault_free_cases[0]
         for hit in hits:
             for stage_case in map(next, turns):
                 variant, case = stage_case.variant, stage_case.case
-                if hit.position is not Position.TOLERANCE:
+                if not hit.node:
+                    case = replace(case, hits=(hit,))
+                elif hit.position is not Position.TOLERANCE:
                     node = case.spec.node_names()[largest.node_names().index(hit.node) % variant.members]
                     case = replace(case, hits=(replace(hit, node=node),))
                 elif variant.members == first.variant.members:

@@ -7,6 +7,7 @@ import shlex
 from collections import Counter
 from collections.abc import Callable, Sequence
 
+from fake_kube.api_errors import Refusal
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
@@ -33,6 +34,15 @@ class ChangeLog:
         self.before_change: Callable[[RecordedRequest], None] = lambda _asked: None
         self.after_change: Callable[[RecordedRequest], None] = lambda _asked: None
         self._call_counts, self._change_count = Counter[str](), 0
+        self.fails_next_call = False
+        self.failed_calls = 0
+
+    def check_connection(self) -> None:
+        """Raise :class:`Refusal` if an injected fault makes the current call fail."""
+        if self.fails_next_call:
+            self.fails_next_call = False
+            self.failed_calls += 1
+            raise Refusal(503, "ServiceUnavailable", "the server is currently unable to handle the request")
 
     def record_command(self, arguments: Sequence[str], logged_arguments: Sequence[str]) -> None:
         """Record the command line ``arguments``, and count how often it has run.
@@ -54,7 +64,10 @@ class ChangeLog:
         self._call_counts[text] += 1
 
     def record_request(self, description: str, by: str) -> RecordedRequest:
-        """Record a request. If it is a change, call ``before_change``, which may inject a fault."""
+        """Record a request. If it is a change, call ``before_change``, which may inject a fault.
+
+        Raise :class:`Refusal` if a fault makes the request fail.
+        """
         is_change = _READ_ONLY_EXEC.search(description) is None
         self._change_count += is_change
         self.requests.append(
@@ -62,4 +75,5 @@ class ChangeLog:
         )
         if is_change:
             self.before_change(request)
+        self.check_connection()
         return request

@@ -62,9 +62,8 @@ class OperatorShell(ShellHooks):
         assert isinstance(changes.clock, ScriptClock), "only the script clock works without an event loop"
         self.changes, self.cluster, self.clock, self._namespace = changes, changes.cluster, changes.clock, namespace
         self.containers = Containers(self.cluster, self.clock, lambda: changes.call)
-        self.in_process_kubectl = InProcessKubectl(
-            changes, LabObjects(self.cluster, self.clock), self.containers, alone=True
-        )
+        self.objects = LabObjects(self.cluster, self.clock)
+        self.in_process_kubectl = InProcessKubectl(changes, self.objects, self.containers, alone=True)
         self._files, self._in_program = FileTree(), False
         for folder in (HOME, *STANDARD_DIRECTORIES):
             self._files.make_folder(folder)
@@ -186,6 +185,7 @@ class OperatorShell(ShellHooks):
                 self.clock.begin_request()
                 continue
             try:
+                self.changes.check_connection()
                 result = await self.in_process_kubectl.run(command[1:])
             except Refusal as refusal:
                 call.streams.err(f"{refusal}\n".encode())
@@ -226,7 +226,10 @@ class OperatorShell(ShellHooks):
         outer = call.shell
         shell = replace(shell, watcher=self, place=prefix, frames=outer.frames, loops=outer.loops, is_sub=True)
         shell.captured = outer.captured or outer.tested
-        code = await self.in_process_kubectl.run_in(name, shell, call.words, call.streams)
+        try:
+            code = await self.in_process_kubectl.run_in(name, shell, call.words, call.streams)
+        except Refusal as refusal:
+            return call.fail(str(refusal))
         return 126 if code is None else code
 
 

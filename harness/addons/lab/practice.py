@@ -28,7 +28,7 @@ from harness.report.text import status_lines
 from harness.report.wording import format_margins
 from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
 from harness.runner.recorder import RunRecorder
-from harness.runner.session import MonitoredExecutor
+from harness.runner.session import MonitoredExecutor, Observer
 from harness.tape import Tape
 from harness.util.quoting import clean
 
@@ -92,6 +92,11 @@ class PracticeSession:
         times.step = POLL_INTERVAL
         times.query_callbacks.append(self._poll_cluster)
         self._monitored.view()
+
+    @property
+    def observer(self) -> Observer:
+        """The observer that checks the session's properties."""
+        return self._monitored.observer
 
     def _poll_cluster(self) -> None:
         if self._cluster.now() - self._last_poll >= POLL_INTERVAL:

@@ -51,7 +51,18 @@ _OPENS_SHELL = re.compile(
     rf"--)? {_SHELL_COMMAND_PATTERN}|(?:docker|podman|nerdctl|c(?:ric)?tl|ctr) .* {_SHELL_COMMAND_PATTERN}"
 )
 _PLACEHOLDER_PATTERN = re.compile(f"{PLACEHOLDER_OPEN}([^{PLACEHOLDER_CLOSE}]*){PLACEHOLDER_CLOSE}")
-_SUBSTITUTED_PROGRAMS = ("kubectl", "helm", "grep", "awk", "sed", "cd", *NODE_PROGRAMS, "ovs-appctl", "ovn-appctl")
+_SUBSTITUTED_PROGRAMS = (
+    "kubectl",
+    "helm",
+    "ovnswap",
+    "grep",
+    "awk",
+    "sed",
+    "cd",
+    *NODE_PROGRAMS,
+    "ovs-appctl",
+    "ovn-appctl",
+)
 """Programs in whose arguments placeholders are replaced by values. Other programs receive them unchanged."""
 
 
@@ -103,6 +114,10 @@ class RunbookInterpreter(OperatorShell):
         """
         self._inspected_databases = set[str]()
         """The databases whose status the operator has seen."""
+
+    @property
+    def _has_fault(self) -> bool:
+        return len(self.cluster.fired()) > self._faults or self.changes.failed_calls > 0
 
     def _print(self, output: bytes) -> None:
         self.printed += output
@@ -167,7 +182,7 @@ class RunbookInterpreter(OperatorShell):
         )
 
     def fail(self, shell: Shell, error: Exception) -> int:
-        is_fault_free = self.lenient and not self.page and len(self.cluster.fired()) == self._faults
+        is_fault_free = self.lenient and not self.page and not self._has_fault
         has_started = any(change.number and "backup" not in change.typed for change in self.changes.requests)
         if is_fault_free and not has_started and isinstance(error, Ended) and error.code and not shell.is_sub:
             self.ignored_exit_line = self.ignored_exit_line or shell.frames[-1].line
@@ -248,7 +263,7 @@ class RunbookInterpreter(OperatorShell):
             call = replace(call, words=(words := self._substitute_placeholders(words))[1:])
         if self.page and not shell.place and call.name == "cd":
             shell.files.make_folder(words[-1])
-        is_remote = self.locations[-1][0] or call.name.endswith("-appctl")
+        is_remote = self.locations[-1][0] or call.name.endswith("-appctl") or "reboot" in words[:2]
         if self.page and not shell.place and is_remote and (program is None or call.name in NODE_PROGRAMS):
             remote_command = f"cd {shell.files.cwd} && " * (shell.files.cwd != HOME) + shlex.join(words)
             code = await self.run_on_nodes(
@@ -279,12 +294,13 @@ class RunbookInterpreter(OperatorShell):
             if self._kicked.encode() not in output:
                 break
             code = 1
-        has_fault = len(self.cluster.fired()) > self._faults
+        has_fault = self._has_fault
         if not self._kicked and (status_match := re.search(r"([ns])b status|cluster/status OVN_([NS])", text)):
             self._inspected_databases.add((status_match[1] or status_match[2]).lower())
             if has_fault and len(self._inspected_databases) == len(Database) and not self._are_all_members_up():
                 code = code or int(not await self.clock.within(MEMBER_TIMEOUT_SECONDS, self._are_all_members_up))
-        if code and not call.shell.tested and has_fault:
+        is_refusal = call.name == "ovnswap"  # An operator heeds a NO-GO, whatever its reason.
+        if code and not call.shell.tested and (has_fault or is_refusal):
             self._abort_code = code
 
     def _are_all_members_up(self) -> bool:

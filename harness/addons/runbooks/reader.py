@@ -56,6 +56,7 @@ __all__ = [
     "extract_procedure",
     "find_traced_lines",
     "infer_clusters",
+    "is_maintenance",
     "list_procedures",
     "read_runbook",
     "read_saved_plan",
@@ -299,6 +300,20 @@ def list_procedures(data: bytes, name: str, label: str, verb: str = "") -> list[
     if plan_export.read_export(text, None) is not None:
         return []
     return [(section.verb, section.line) for section in split_procedures(_survey(text, name, verb)[0], label, verb)]
+
+
+def is_maintenance(data: bytes, name: str) -> bool:
+    """Return whether a file drains or reboots nodes, and does not change the members."""
+    try:
+        text = source_file.decode(data, name)
+        parsed, procedures, _ = _survey(text, name, "")
+    except BadInput:
+        return False
+    if procedures:
+        return False
+    commands = [part.text for part in markdown_page.parse_runbook_parts(text) if isinstance(part, SourceCommand)]
+    has_drain = any(isinstance(part, RunbookCommand) and part.verb == "drain" for part in parsed)
+    return has_drain or any(re.search(r"\breboot\b", command) for command in commands)
 
 
 def infer_clusters(data: bytes, name: str, verb: str = "") -> list[InferredCluster]:

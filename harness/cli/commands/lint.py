@@ -154,7 +154,11 @@ def _read_or_run(
     else:
         is_recognized = not has_tag(parse_error.seen, ReadFailure.UNRECOGNIZED_LINE)
         should_run = is_recognized and has_tag(parse_error.seen, ReadFailure.UNKNOWN_PURPOSE)
-    if should_run and (source.files or source.backend == "sim") and (primary or not programs.find_placeholder(content)):
+    if (
+        should_run
+        and (source.files or source.backend == "sim")
+        and (primary or not programs.find_placeholder(content, file))
+    ):
         from harness.addons.gate.releases import lint_on_releases
         from harness.cli.inputs.lab_spec import build_lab_spec
 

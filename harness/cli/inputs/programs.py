@@ -91,12 +91,17 @@ def calls_other_files(name: str) -> bool:
     return not unavailable_reason(name) and bool(find_called_files(Path(name), read_script(Path(name)))[1])
 
 
-def find_placeholder(data: bytes) -> str:
-    """Return a message about the first placeholder that must be filled in before the script can run, or ""."""
+def find_placeholder(data: bytes, name: str = "") -> str:
+    """Return a message about the first placeholder that must be filled in before the file ``name`` can run, or "".
+
+    A document that only drains or reboots needs none filled in, because it runs on one of the lab's members.
+    """
     match = re.search(
         r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", data.decode(errors="replace")
     )
-    return f"the placeholder {match[1]} must be filled in first" if match else ""
+    if match is None or (name and not is_program(name) and runbook.is_maintenance(data, name)):
+        return ""
+    return f"the placeholder {match[1]} must be filled in first"
 
 
 def unavailable_reason(name: str = "") -> str:

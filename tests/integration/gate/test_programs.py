@@ -78,7 +78,7 @@ class ProgramPair(NamedTuple):
     old: str
     new: str
     line: int
-    words: str = "nb loses quorum"
+    words: str = "quorum"
     arguments: tuple[str, ...] = ()
 
 
@@ -87,7 +87,7 @@ MAKEFILE_RESTART = """\
 KUBECTL ?= kubectl -n kube-system
 PODS = $$($(KUBECTL) get pod -l app=ovn-central -o name)
 restart:
-\t@for pod in $(PODS); do \\
+\t@$(KUBECTL) rollout status deploy/ovn-central --timeout=60s || exit; for pod in $(PODS); do \\
 \t  $(KUBECTL) delete $$pod || exit; \\
 \t  $(KUBECTL) rollout status deploy/ovn-central; \\
 \t  sleep 30; \\
@@ -96,7 +96,7 @@ restart:
 SHELL_RESTART = """\
 #!/bin/sh
 # restart.sh NODE...
-set -eu
+set -eu; kubectl -n kube-system rollout status deploy/ovn-central --timeout=60s
 central() { kubectl -n kube-system "$@" -l app=ovn-central; }
 for node; do
   central delete pod --field-selector "spec.nodeName=$node"
@@ -122,6 +122,7 @@ def ready(pod):
     return all(one["ready"] for one in pod["status"].get("containerStatuses", [{"ready": False}]))
 
 
+kubectl("rollout", "status", "deploy/ovn-central", "--timeout=60s")
 names = [pod["metadata"]["name"] for pod in pods()]
 for at in range(len(names)):
     kubectl("delete", "pod", *names[at:at + 1])
@@ -134,12 +135,12 @@ XARGS_RESTART = """\
 restart() {
   kubectl -n kube-system delete "$1" && kubectl -n kube-system rollout status deploy/ovn-central && sleep 30
 }
-export -f restart
+export -f restart; kubectl -n kube-system rollout status deploy/ovn-central --timeout=60s || exit
 kubectl -n kube-system get pod -l app=ovn-central -o name | xargs -P 1 -I POD bash -c 'restart POD'
 """
 REBUILD_SCRIPT = """\
 #!/bin/bash
-set -e
+set -e; kubectl -n kube-system rollout status deploy/ovn-central --timeout=60s
 files=/etc/origin/ovn
 kubectl -n kube-system scale deploy/ovn-central --replicas=0
 sleep 60

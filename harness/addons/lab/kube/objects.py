@@ -51,6 +51,8 @@ class LabObjects:
         self.watched_changes = 0
         self._store = cluster.kube.store
         self._kube = cluster.kube
+        self._not_found: dict[ObjectKey, str] = {}
+        """The error message for each object that was not found, or "" if the object existed earlier."""
         for resource in schemas.served_resources(self.release):
             if resource.kind not in self._store.resources:
                 self._store.add(resource)
@@ -211,7 +213,20 @@ class LabObjects:
 
     def get(self, resource: Resource, namespace: str, name: str) -> Object:
         """Return an object. Raise :class:`Refusal` (404) if it is not found."""
-        return self.to_client_view(self._store.get(resource.kind, namespace, name))
+        try:
+            return self.to_client_view(self._store.get(resource.kind, namespace, name))
+        except Refusal as refusal:
+            key = resource.kind, namespace, name
+            if key not in self._not_found:
+                self._not_found[key] = "" if self._has_existed(key) else refusal.status["message"]
+            raise
+
+    def list_unknown_objects(self) -> tuple[str, ...]:
+        """Return the error message for each object that a client has requested, but that the lab has never had."""
+        return tuple(message for key, message in self._not_found.items() if message and not self._has_existed(key))
+
+    def _has_existed(self, key: ObjectKey) -> bool:
+        return any(key_of(change.item) == key for change in self._store.log)
 
     def find_crd_version(self, resource: Resource) -> Object | None:
         """Return the CustomResourceDefinition's version entry for ``resource``, or None for a built-in resource."""

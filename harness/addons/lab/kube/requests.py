@@ -203,6 +203,12 @@ class RecordedRequest:
     def file(self) -> str:
         return self.files[0] if self.files else ""
 
+    @property
+    def exec_target(self) -> str:
+        """The pod or node in which the request runs a command, or "" if it does not run one."""
+        match = re.match(r"exec in (\S+): ", self.what)
+        return match[1] if match else ""
+
 
 class RequestHandlers:
     """The request handlers for ``objects``."""

@@ -225,7 +225,10 @@ class ApiServer(ChangeLog):
             self.clock.begin_request()
             return b"0 0 0 0\n"
         try:
-            result: KubectlResult = await self._kubectl.run(args)
+            self.check_connection()
+            result = await self._kubectl.run(args)
+        except Refusal as refusal:
+            result = KubectlResult(1, err=f"{refusal}\n".encode())
         except NeedsRealKubectl:
             from harness.addons.lab.sandbox.unsupported import (
                 # Import lazily: this loads the gate and lint, which a practice session does not need.

@@ -19,9 +19,10 @@ from harness import executors
 from harness.addons.lab._workloads import watch_image_changes
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import LabClock, Over, ScriptClock
+from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import CallSite
-from harness.addons.lab.practice import PracticeResult, PracticeSession, is_tidiness_violation, prepare
+from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -29,6 +30,7 @@ from harness.addons.lab.sandbox.unsupported import assess_unsupported as judged_
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.runbooks.command_table import installs_database_file
+from harness.addons.runbooks.execution._actions import ActionReporter
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
 from harness.addons.runbooks.execution.program import PreparedProgram
@@ -49,18 +51,28 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.invariants import NoLostWrite, Violation
+from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
+from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.steps import Step
+from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults.catalogue import bridge_peer, get_fault
+from harness.rehearsal.faults.catalogue import OperatorFault, bridge_peer, get_fault
 from harness.rehearsal.lab_setup import apply_initial_faults, transfer_initial_leadership
 from harness.rehearsal.search._tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.verdict import MAX_STALL_SECONDS, Verdict
+from harness.rehearsal.verdict import (
+    MAX_STALL_SECONDS,
+    RunFindings,
+    Verdict,
+    give_verdict,
+    is_safety_violation,
+)
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
-from harness.util.tagged_text import has_tag, tag
+from harness.util.tagged_text import find_tag, has_tag, tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -92,6 +104,12 @@ INTERPRETED, SANDBOX = INTERPRETER_METHOD, "run in a sandbox"
 """The two execution methods: the built-in interpreter and the sandbox."""
 _WRITES_DATABASE_FILE = re.compile(r"""ovn[ns]b_db\.db['"]?$|\bof=\S*ovn[ns]b_db\.db\b""")
 """A command whose destination is a database file, such as rsync or dd."""
+MAX_QUOTED_OUTPUT = 200
+"""The maximum number of characters of a script's output that a failure message quotes."""
+_ACTION_RULES = ("P1", "P3", "P4", "P5", "P15")
+"""The properties that one change violates, at the moment when it is made."""
+_MEMBERSHIP_RULES = (*_ACTION_RULES, "P2", "P6")
+"""The properties that protect the running members of a database. They do not apply while it is rebuilt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +161,12 @@ class ScriptRun:
     """The fault tolerance over time, from the first change until the script ended."""
     pod_stops: tuple[PodStop, ...] = ()
     """The deletions and restarts of ovn-central pods, with Kubernetes' reasons."""
+    unknown_objects: tuple[str, ...] = ()
+    """The API server's error for each object that the script requested, but that the lab never had."""
+    stopped_nodes: tuple[str, ...] = ()
+    """The nodes whose member the script stopped with a pod deletion, a drain or a reboot, in order."""
+    has_failed_call: bool = False
+    """Whether an injected fault made one of the script's calls fail."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -158,57 +182,64 @@ class ScriptRun:
 
     @property
     def _symptoms(self) -> tuple[str, ...]:
+        return give_verdict(self._findings)[1]
+
+    @property
+    def _findings(self) -> RunFindings:
         if self.stopped:
-            return ()
+            return RunFindings()
         end = self.judged.end
-        messages = [*end.lost]
-        if not self.has_injected_fault or self.had_faults_before_start:
-            lowest = self.judged.lowest_tolerance.items()
-            messages += [
-                tag(with_symptom(f"{name} loses quorum", "quorum lost"), ProblemKind.QUORUM_LOST)
-                for name, value in lowest
-                if value < 0 and name not in self.leaderless_databases
-            ]
+        violations = [problem for problem in end.violations if not self._is_part_of_recovery(problem)]
+        lost = [str(Violation(NoLostWrite.id, text)) for text in end.lost]
         if self.misled < math.inf:
-            # A recovery stops the servers on purpose, so its loss of quorum is not a failure.
-            margins = [
-                series
-                for db, series in self.judged.recording.margins.items()
-                if str(db) not in self.leaderless_databases
-            ]
-            before = any(
-                margin.tolerated_failures in NO_QUORUM_MARGINS and margin.at <= self.misled
-                for series in margins
-                for margin in series
-            )
-            return tuple(messages) if before else ()
-        tolerated = list[NoLeader | Unresponsive]()
-        # A script may exit with an error after a fault, and the operator can then resume it. So tolerate the state that
-        # it leaves behind: a rebuilt database without a leader, or an unresponsive server that it has begun to kick.
-        if self.has_injected_fault and self.code:
-            tolerated += [NoLeader(Database(name)) for name in self.leaderless_databases]
-            tolerated += [
-                Unresponsive(kick.address) for change in self.changes for kick in find_kicks(change, self.first)
-            ]
-        # Invariant P6 allows a new server at an address only after the old server at that address is kicked. It does
-        # not apply to a rebuilt database, whose new cluster never had the old server.
-        broken = [
-            problem
-            for problem in end.violations
-            if not (self.leaderless_databases and find_invariant_id(problem) == "P6")
-        ]
-        remaining = [*broken, *(problem for problem in end.problems if not has_tag(problem, *tolerated))]
-        endless = self.code is None and bool(
-            messages or remaining or not self.has_injected_fault
-        )  # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
-        # P9 violations (outdated address lists, labels or replicas) result from not finishing, so list that first.
-        unfinished = not self.has_injected_fault and all(find_invariant_id(problem) == "P9" for problem in remaining)
-        ends = [tag("the script does not finish", ProblemKind.SCRIPT_FAILED, Symptom("endless script"))] * endless
-        messages += [*ends, *remaining] if unfinished else [*remaining, *ends]
-        if self.code and not self.has_injected_fault and not self.refused:
-            text = f"the script exits with code {self.code} although no fault was injected"
-            messages.append(tag(text, ProblemKind.SCRIPT_FAILED, Symptom("failed script")))
-        return tuple(messages)
+            earlier = [problem for problem in violations if _find_time(problem) <= self.misled]
+            unsafe = [problem for problem in earlier if is_safety_violation(problem)]
+            return RunFindings(unsafe=(*lost, *unsafe) if unsafe else ())
+        problems = [*lost, *violations, *(problem for problem in end.problems if not self._is_left_by_stop(problem))]
+        if self.code is None and (problems or not self.has_injected_fault):
+            # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
+            endless = tag("the script does not finish", ProblemKind.SCRIPT_FAILED, Symptom("endless script"))
+            is_healthy = not end.problems  # Otherwise, the script probably waits for the member that is down.
+            return RunFindings.from_problems([endless, *problems] if is_healthy else [*problems, endless])
+        if not self.code:
+            return RunFindings.from_problems(problems)
+        is_expected = self.has_injected_fault or bool(self.refused)
+        return RunFindings.from_problems(problems, stop=() if is_expected else (self._describe_exit(),))
+
+    def _is_part_of_recovery(self, violation: str) -> bool:
+        """Return whether ``violation`` only reports that a recovery replaced the servers, which it does on purpose."""
+        found = find_tag(violation, Violation)
+        if found is None or found.at is None or found.invariant not in _MEMBERSHIP_RULES:
+            return False
+        return str(found.database) in self.leaderless_databases
+
+    def _is_left_by_stop(self, problem: str) -> bool:
+        """Return whether the script may leave the health problem ``problem`` behind when it exits after a fault.
+
+        The operator can resume from a rebuilt database without a leader, or from a member whose removal has begun.
+        After a failed call, the operator can repeat that call if both databases still have a leader.
+        """
+        if not (self.has_injected_fault and self.code):
+            return False
+        if self.has_failed_call and all(self.judged.end.leaders.values()):
+            return True
+        kicks = (kick for change in self.changes for kick in find_kicks(change, self.first))
+        return has_tag(
+            problem,
+            *(NoLeader(Database(name)) for name in self.leaderless_databases),
+            *(Unresponsive(kick.address) for kick in kicks),
+        )
+
+    def _describe_exit(self) -> str:
+        text = f"the script exits with code {self.code} although no fault was injected"
+        if lines := self.output.strip().splitlines():
+            text += f"; its last output is: {lines[-1].strip()[:MAX_QUOTED_OUTPUT]}"
+        return tag(text, ProblemKind.SCRIPT_FAILED, Symptom("failed script"))
+
+    @property
+    def has_given_up(self) -> bool:
+        """Whether the script's own exit with an error is the main failure, because it had done no damage before."""
+        return bool(self.code and self.failures) and has_tag(self.failures[0], ProblemKind.SCRIPT_FAILED)
 
     @property
     def has_harmed_cluster(self) -> bool:
@@ -243,7 +274,9 @@ class ScriptRun:
 
     @property
     def has_lost_quorum(self) -> bool:
-        return any(has_tag(failure, ProblemKind.QUORUM_LOST) for failure in self.failures)
+        """Whether a database lost quorum, and the script is to blame."""
+        is_blamed = any(rate_damage(violation) is Damage.QUORUM for violation in self._findings.unsafe)
+        return is_blamed and min(self.judged.lowest_tolerance.values(), default=0) < 0
 
     @property
     def waiting_line(self) -> int:
@@ -255,10 +288,15 @@ class ScriptRun:
         """The last change before the first failure, or the last command if only the script itself failed."""
         if self._cause is not None:
             return self.changes[self._cause.change - 1]
-        failure_times = [
-            at for at, message in self.event_log if has_tag(message, Outage.NO_QUORUM) and not self.leaderless_databases
-        ]
-        failure_times += [float(when[1]) for fault in self.failures if (when := re.match(r"\w+: (\d+) s: ", fault))]
+        if self.has_given_up and self.last_call is not None and self.last_call.line:
+            return self.last_call
+        unsafe = sorted(self._findings.unsafe, key=rate_damage)
+        if unsafe and find_invariant_id(unsafe[0]) in _ACTION_RULES:
+            at = _find_time(unsafe[0])
+            return next((change for change in reversed(self.changes) if change.at <= at), None)
+        failure_times = [at for at in map(_find_time, self.failures) if at < math.inf]
+        if self.has_lost_quorum:  # Do not blame an earlier change that only broke a rule.
+            failure_times = [_find_time(problem) for problem in unsafe if rate_damage(problem) is not Damage.RISK]
         # A stall is dated at the last successful write, which precedes the change that caused the stall. Use a slightly
         # later time, so that this change is not filtered out below.
         failure_times += [self.stall[0] + 2 * SERVER_STOP_SECONDS] if self.stall else []
@@ -274,20 +312,25 @@ class ScriptRun:
         """The line of :attr:`suspect_change`, or 0 if it is unknown."""
         return self.suspect_change.line if self.suspect_change is not None else 0
 
+    @property
+    def verdict(self) -> tuple[Verdict, tuple[str, ...]]:
+        """The verdict and its reasons, which are empty if the run passed. Unlike :attr:`failures`, a stall counts."""
+        if self.stall is None:
+            return give_verdict(self._findings)[0], self.failures
+        text = with_symptom(f"{self.stall[1]} (limit: {MAX_STALL_SECONDS:.0f} s)", "write stall")
+        return give_verdict(RunFindings(leftovers=(text,)))
+
     def summary(self, case: Case) -> RunSummary:
-        """Convert the run to the summary format of a procedure rehearsal."""
+        """Convert the run to the summary format of a procedure rehearsal. A stall above the limit makes it stuck."""
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest_tolerance.values(), default=0)
         end = self.judged.end
-        unsafe = end.lost or not all(map(is_tidiness_violation, end.violations)) or self.has_lost_quorum
-        verdict = Verdict.REFUSED if self.code and (self.has_injected_fault or self.failures) else Verdict.DONE
-        if self.has_harmed_cluster or (self.code is None and self.failures):
-            verdict = Verdict.UNSAFE if unsafe else Verdict.STUCK
+        verdict, reasons = self.verdict
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
         return RunSummary(
             case=case,
             verdict=verdict,
-            reasons=self.failures,
+            reasons=reasons,
             ends=(str(self.code),),
             stalls=stalls,
             northd_backoff=max(stalls) - max(map(history.without_backoff().longest_stall, DATABASES)),
@@ -304,6 +347,12 @@ class ScriptRun:
 
 NO_QUORUM_MARGINS = (None, *range(-9, 0))
 """The fault tolerance values that mean no quorum. None means that no server responds."""
+
+
+def _find_time(problem: str) -> float:
+    """Return the time of the violation ``problem``, or infinity if it was only found in the final state."""
+    violation = find_tag(problem, Violation)
+    return violation.at if violation is not None and violation.at is not None else math.inf
 
 
 def describe_change(request: RecordedRequest) -> str:
@@ -364,6 +413,9 @@ def run_script(
         pace: The time that a runbook's operator takes to read each output, in simulated seconds.
         inconsistent: A node whose servers report inconsistent data in their storage status.
     """
+    for hit in planned_faults:
+        if get_fault(hit.trouble).hands not in (None, OperatorFault.FAILED_CALL):
+            raise BadInput(f"{hit.trouble} cannot be injected into a script", todo="choose a node fault or failed-call")
     program, why = PreparedProgram.from_file(path, spec, arguments, data, node), "it is not a shell script"
     if way == SANDBOX or "\r" in program.file_contents[""]:
         why = "the sandbox was requested" if way == SANDBOX else "it has Windows line endings"
@@ -391,12 +443,8 @@ def run_script(
             watch_image_changes(cluster.kube, player.containers.record_unsupported)
             if inconsistent:
                 player.containers.report_inconsistent_data(inconsistent)
-            practice, supervisor, code, why = (
-                PracticeSession(cluster, times),
-                _RunSupervisor(changes, planned_faults, last, stopped),
-                None,
-                "",
-            )
+            practice, code, why = PracticeSession(cluster, times), None, ""
+            supervisor = _RunSupervisor(changes, practice, planned_faults, last, stopped)
             if program.rebuilds_databases:
                 practice.stop_writes()
             times.until, times.stopped = supervisor.deadline, supervisor.is_over
@@ -416,7 +464,7 @@ def run_script(
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
-                    interpreted, practice, 127 if why else code, output, player.containers.unknown
+                    interpreted, player.objects, 127 if why else code, output, player.containers.unknown
                 )
                 return (
                     replace(
@@ -443,10 +491,14 @@ def run_script(
             lab.server.call_between_requests(lab.practice.stop_writes)
         if inconsistent:
             lab.server.call_between_requests(partial(lab.server.report_inconsistent_data, inconsistent))
-        supervisor = _RunSupervisor(lab.server, planned_faults, last, stopped, lab)
+        supervisor = lab.server.call_between_requests(
+            partial(_RunSupervisor, lab.server, lab.practice, planned_faults, last, stopped, lab)
+        )
         code = _run_in_sandbox(lab, program, supervisor.is_over)
         result = lab.server.call_between_requests(
-            partial(supervisor.result, program, lab.practice, code, lab.read_output(), lab.server.unsupported_requests)
+            partial(
+                supervisor.result, program, lab.server.objects, code, lab.read_output(), lab.server.unsupported_requests
+            )
         )
         return replace(result, way=f"{SANDBOX} ({why})")
 
@@ -466,16 +518,17 @@ def sandbox_unavailable_reason() -> str:
 
 
 class _RunSupervisor:
-    """Injects each planned fault when the program makes the change that the fault is planned for.
+    """Reports the program's changes to the properties, and injects each fault at the change that it is planned for.
 
-    If ``last`` is not 0, the program is terminated after the change with that number. In a fault-free run, the
-    supervisor also records the effect of each change. ``lab`` is set if the program runs in a sandbox. Without a
-    sandbox, the supervisor injects the faults for step 0 before the program starts.
+    The constructor injects the faults for step 0, so call it immediately before the program starts. If ``last`` is not
+    0, the program is terminated after the change with that number. In a fault-free run, the supervisor also converts
+    each change to steps. ``lab`` is set if the program runs in a sandbox.
     """
 
     def __init__(
         self,
         changes: ChangeLog,
+        practice: PracticeSession,
         hits: Sequence[PlannedFault],
         last: int,
         stopped: Callable[[], bool],
@@ -483,43 +536,63 @@ class _RunSupervisor:
     ) -> None:
         assert isinstance(changes.cluster, SimulatedExecutor), "scripts run only on the sim backend"
         self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
-        for hit in (fault for fault in hits if not fault.step and lab is None):
-            schedule_fault(self._cluster, hit, 0.0)
-            changes.clock.skip(DETECTION_SECONDS * (hit is hits[-1]))
-        self._observer, self.deadline = (
-            StepObserver(self._cluster),
-            SHORT_RUN_SECONDS + self._cluster.now() if last else MAX_SCRIPT_SECONDS,
-        )
-
+        self._practice, self._last, self._lab = practice, last, lab
+        spec = self._cluster.spec
+        self._context = practice.observer.monitor.context
+        self._context.excused_until = -1.0  # In a practice session, quorum loss is not a violation.
+        self._context.forgiven = frozenset(map(spec.address, (*spec.down, *faulty_nodes(spec))))
+        self._context.reaction_seconds = REACTION_SECONDS if hits else 0.0
+        early = [hit for hit in hits if not hit.step]
+        for hit in early:
+            self._inject(hit)
+        changes.clock.skip(max(map(_lead_time, early), default=0.0))
+        self._observer = StepObserver(self._cluster)
+        self.deadline = SHORT_RUN_SECONDS + self._cluster.now() if last else MAX_SCRIPT_SECONDS
         self._recovery = RecoveryObserver(self._cluster)
         self._tolerance = ScriptTolerance(self._cluster)
+        self._actions = ActionReporter(self._cluster, practice.observer)
+        changes.clock.query_callbacks.append(self._actions.poll)
+        changes.before_change, changes.after_change = self._before_change, self._after_change
 
-        def on_change(position: Position, request: RecordedRequest) -> None:
-            if position is Position.AFTER:
-                self._recovery.after(request)
-            else:
-                self._tolerance.start_change(request.number)
-            for hit in hits:
-                if (hit.step, hit.position) == (request.number, position):
-                    schedule_fault(self._cluster, hit, 0.0)
-                elif (hit.step, hit.position, position) == (request.number, Position.DURING, Position.AFTER):
-                    schedule_fault(self._cluster, hit, DURING_DELAY_SECONDS)
-                elif (hit.step, hit.position, position) == (request.number, Position.TOLERANCE, Position.BEFORE):
-                    self._tolerance.inject_at(hit.tolerance, partial(schedule_fault, self._cluster, hit, 0.0))
-                if lab is not None and hit.step == request.number:
-                    # Signal the fault to inside/person.sh, which simulates the operator in the sandbox.
-                    (lab.folder / "hurt").write_bytes(b"!")
-            if not hits:
-                (self._observer.before if position is Position.BEFORE else self._observer.after)(request)
-            if (request.number, position) == (last, Position.AFTER):
-                self.deadline = -math.inf
-                for box in lab.sandboxes if lab else ():
-                    box.kill()
+    def _before_change(self, request: RecordedRequest) -> None:
+        self._tolerance.start_change(request.number)
+        # Show the properties the state that the program's own checks saw, before a fault changes it.
+        self._practice.observer.look(self._cluster.view())
+        for hit in self._hits:
+            if (hit.step, hit.position) == (request.number, Position.BEFORE):
+                self._inject(hit)
+            elif (hit.step, hit.position) == (request.number, Position.TOLERANCE):
+                self._tolerance.inject_at(hit.tolerance, partial(self._inject, hit))
+        self._practice.observer.catch_up()
+        if not self._changes.fails_next_call:
+            self._actions.start(request)
+        if not self._hits:
+            self._observer.before(request)
 
-        changes.before_change, changes.after_change = (
-            partial(on_change, Position.BEFORE),
-            partial(on_change, Position.AFTER),
-        )
+    def _after_change(self, request: RecordedRequest) -> None:
+        self._recovery.after(request)
+        self._actions.finish(request)
+        for hit in self._hits:
+            if hit.step == request.number and hit.position in (Position.DURING, Position.AFTER):
+                self._inject(hit, DURING_DELAY_SECONDS if hit.position is Position.DURING else 0.0)
+        if not self._hits:
+            self._observer.after(request)
+        if request.number == self._last:
+            self.deadline = -math.inf
+            for box in self._lab.sandboxes if self._lab else ():
+                box.kill()
+
+    def _inject(self, hit: PlannedFault, wait: float = 0.0) -> None:
+        if self._lab is not None:
+            # Signal the fault to inside/person.sh, which simulates the operator in the sandbox.
+            (self._lab.folder / "hurt").write_bytes(b"!")
+        fault = get_fault(hit.trouble)
+        if fault.hands is OperatorFault.FAILED_CALL:
+            self._changes.fails_next_call = True
+            return
+        targets = {name for kind in fault.kinds for name in _build_fault(self._cluster, hit, kind).nodes}
+        self._context.forgiven |= {machine.address for machine in self._cluster.machines if machine.name in targets}
+        schedule_fault(self._cluster, hit, wait)
 
     def is_over(self) -> bool:
         return self._stopped() or self._cluster.now() > self.deadline
@@ -527,7 +600,7 @@ class _RunSupervisor:
     def result(
         self,
         program: PreparedProgram,
-        practice: PracticeSession,
+        objects: LabObjects,
         code: int | None,
         output: str,
         noted: Mapping[str, Mapping[CallSite, float]],
@@ -537,6 +610,9 @@ class _RunSupervisor:
         ``noted`` maps each unsupported command that the lab refused to its call sites, each with the time of the call.
         """
         change_log, hits, first = self._changes, self._hits, self._observer.initial_view
+        practice = self._practice
+        if code == 0:
+            practice.observer.ended("done", "", sum(bool(request.number) for request in change_log.requests))
         needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
         periods = self._tolerance.finish()
         end_faults(self._cluster, change_log.clock, hits)
@@ -600,7 +676,16 @@ class _RunSupervisor:
             needs_lost_node=needs_lost_node,
             periods=periods,
             pod_stops=self._cluster.pod_stops(),
+            unknown_objects=objects.list_unknown_objects(),
+            stopped_nodes=tuple(self._actions.stopped_nodes),
+            has_failed_call=change_log.failed_calls > 0,
         )
+
+
+def _lead_time(hit: PlannedFault) -> float:
+    """Return how long before the start of a script to inject ``hit``, so that it is visible and not yet over."""
+    duration = get_fault(hit.trouble).duration
+    return REACTION_SECONDS + 1 if 0 < duration <= DETECTION_SECONDS else DETECTION_SECONDS
 
 
 def _needs_lost_node(cluster: SimulatedExecutor, hits: Sequence[PlannedFault]) -> bool:

@@ -18,6 +18,7 @@ from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
+from harness.cluster.client_history import History
 from harness.cluster.recording import Recording
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
@@ -32,7 +33,13 @@ EMPTY_RECORDING = Recording("sim", "done", (), 0.0, 0.0, (), (), {})
 def make_run(problem: str = "", *, has_fault: bool = False, stopped: bool = False) -> ScriptRun:
     end = EndCheckResult({}, {}, (problem,) if problem else (), (), ())
     return ScriptRun(
-        None if stopped else 0, "", (CHANGE,), PracticeResult(end, None, EMPTY_RECORDING, {}), has_fault, stopped, None
+        None if stopped else 0,
+        "",
+        (CHANGE,),
+        PracticeResult(end, History(0.0, 0.0, ()), EMPTY_RECORDING, {}),
+        has_fault,
+        stopped,
+        None,
     )
 
 
@@ -121,9 +128,9 @@ def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
 
 def test_default_runs_cover_every_change_and_many_fault_types() -> None:
     faults = as_is.enumerate_script_faults(ClusterSpec(), 6, seed=None)
-    assert len(set(faults)) == len(faults) == 6 * len(as_is.FAULTS) * 3 * 3
+    assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(as_is.FAULTS) * 3 + (1 + 6 * 2)
     first = faults[: as_is.DEFAULT_FAULT_RUNS]
-    assert {fault.step for fault in first} == set(range(1, 7))
+    assert {fault.step for fault in first} == set(range(7))
     assert len({fault.trouble for fault in first}) > 8
     assert as_is.enumerate_script_faults(ClusterSpec(), 6, seed=1) not in (
         faults,

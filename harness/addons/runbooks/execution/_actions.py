@@ -1,0 +1,164 @@
+"""Report a program's changes to the properties, as the actions that a plan would have sent.
+
+The actions are derived from the effect of each request, so they do not depend on the program's language or client.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from harness.addons.lab.kube.requests import RecordedRequest
+from harness.addons.runbooks.execution.observed_steps import find_kicks
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import host_of
+from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.invariants.actions import OPERATOR, STOP_SERVERS, OperatorAction
+from harness.runner.session import Observer
+
+Change = tuple[str, tuple[object, ...]]
+"""The name of an action and its arguments."""
+
+
+@dataclass(frozen=True, slots=True)
+class _State:
+    """The cluster at one moment. ``running`` and ``files`` describe the node on which a command runs, if any."""
+
+    at: float
+    view: ClusterView
+    running: frozenset[Database]
+    files: frozenset[str]
+    template: object
+    """The pod template of ovn-central. A view does not show all of it."""
+
+
+class ActionReporter:
+    """Compares the cluster before and after each change, and passes the difference to ``observer``."""
+
+    def __init__(self, cluster: SimulatedExecutor, observer: Observer) -> None:
+        self._cluster, self._observer = cluster, observer
+        self.stopped_nodes: list[str] = []
+        self._open: dict[int, tuple[RecordedRequest, str, _State]] = {}
+        """The requests in progress by change number, each with the node on which it runs and the last known state."""
+
+    def start(self, request: RecordedRequest) -> None:
+        node = _find_node(request, self._cluster.view())
+        self._open[request.number] = request, node, self._read_state(node)
+
+    def poll(self) -> None:
+        """Report the effects of the commands that are still running, such as ``ssh NODE 'sleep 60; reboot'``."""
+        for number, (request, node, before) in [*self._open.items()]:
+            if node:
+                self._open[number] = request, node, self._report(request, node, before)
+
+    def finish(self, request: RecordedRequest) -> None:
+        if request.number in self._open:
+            self._report(*self._open.pop(request.number))
+
+    def _read_state(self, node: str) -> _State:
+        machine = self._cluster.machines.find_by_name(node)
+        running, files = frozenset[Database](), frozenset[str]()
+        if machine is not None:
+            running = frozenset(db for db in DATABASES if machine.powered and machine.server(db) is not None)
+            files = frozenset(db.file for db in DATABASES if db in machine.disks)
+        central = self._cluster.kube.store.find("Deployment", self._cluster.spec.namespace, CENTRAL)
+        template = central["spec"]["template"] if central is not None else None
+        return _State(self._cluster.now(), self._cluster.view(), running, files, template)
+
+    def _report(self, request: RecordedRequest, node: str, before: _State) -> _State:
+        """Report what ``request`` has changed since the state ``before``, and return the current state."""
+        after = self._read_state(node)
+        if node:
+            changes = [*_diff_node(request, node, before, after, is_last=request.number not in self._open)]
+        else:
+            changes = [*_diff_nodes(before.view, after.view), *_diff_workloads(before, after)]
+        for name, arguments in changes:
+            action = OperatorAction(before.at, OPERATOR, name, arguments, before.view)
+            self._observer.monitor.act(action)
+            if name == STOP_SERVERS:
+                self.stopped_nodes.append(node)
+            elif name == "delete_pod":
+                self.stopped_nodes += [pod.node for pod in before.view.pods if pod.name == arguments[0] and pod.node]
+            elif name == "kick":
+                self._observer.monitor.record_response(action, KICK_ACCEPTED_PREFIXES[0])
+        return after
+
+
+def _find_node(request: RecordedRequest, view: ClusterView) -> str:
+    """Return the node on which ``request`` runs a command, or "" if it is a request for an API object."""
+    if not request.exec_target:
+        return ""
+    pod = next((pod for pod in view.pods if pod.name == request.exec_target), None)
+    if pod is not None:
+        return pod.node or ""
+    node = view.node_at(request.exec_target)
+    return node.name if node is not None else request.exec_target
+
+
+def _diff_node(
+    request: RecordedRequest, node: str, before: _State, after: _State, *, is_last: bool
+) -> Iterator[Change]:
+    """Yield the changes that a command made on ``node``. ``is_last`` is true if the command has finished."""
+    has_kicked = False
+    for kick in find_kicks(request, before.view):
+        remaining = _list_staying_servers(after.view, kick.database)
+        # A follower forwards the kick, so the leader starts the removal only after the command has returned.
+        receiver = dict(before.view.statuses(kick.database)).get(node)
+        is_forwarded = is_last and receiver is not None and receiver.has_leader and not receiver.is_leader
+        for server, host in _list_staying_servers(before.view, kick.database).items():
+            if host == kick.address and (is_forwarded or server not in remaining):
+                has_kicked = True
+                yield "kick", (kick.database, node, server)
+    # A leader that kicks itself exits, but it is no longer a member by then.
+    if before.running - after.running and not has_kicked:
+        yield STOP_SERVERS, (node,)
+    if removed := before.files - after.files:
+        yield "remove_directory", (node, tuple(sorted(removed)))
+
+
+def _list_staying_servers(view: ClusterView, database: Database) -> dict[str, str]:
+    """Return the host of each configured server whose removal has not started, by server ID."""
+    authority = health.authoritative_status(view, database)
+    if authority is None:
+        return {}
+    status = authority[1]
+    leaving = {server.sid4 for _, other in view.statuses(database) for server in other.removing}
+    leaving |= {other.server_id[:4] for _, other in view.statuses(database) if other.status == "leaving cluster"}
+    return {server.sid4: host_of(server.address) for server in status.servers if server.sid4 not in leaving}
+
+
+def _diff_nodes(before: ClusterView, after: ClusterView) -> Iterator[Change]:
+    key = before.label[0]
+    for old in before.nodes:
+        new = after.node(old.name)
+        if new is None:
+            yield "delete_node", (old.name,)
+        elif new.labels.get(key) != old.labels.get(key):
+            yield "label_node", (old.name, key, new.labels.get(key))
+
+
+def _diff_workloads(before: _State, after: _State) -> list[Change]:
+    changes = [*_diff_specs(before.view, after.view)]
+    if after.template not in (None, before.template) and all(name != "set_env" for name, _ in changes):
+        changes.append(("restart_rollout", ("Deployment", CENTRAL)))
+    # A controller may delete a pod as soon as its workload or node changes. That is not an action of the program.
+    if changes or len(before.view.nodes) != len(after.view.nodes):
+        return changes
+    remaining = {pod.name for pod in after.view.pods_of(CENTRAL) if pod.active}
+    deleted = [pod.name for pod in before.view.pods_of(CENTRAL) if pod.active and pod.name not in remaining]
+    if len(deleted) > 1:
+        return [("delete_pods", (CENTRAL,))]
+    return [("delete_pod", (name,)) for name in deleted]
+
+
+def _diff_specs(before: ClusterView, after: ClusterView) -> Iterator[Change]:
+    for old in before.workloads:
+        new = after.workload(old.name) or old
+        if new.paused != old.paused:
+            yield "pause" if new.paused else "resume", (old.name,)
+        if new.replicas != old.replicas and old.kind != "DaemonSet":
+            yield "scale", (old.name, new.replicas)
+        variables = [name for name, value in new.env.items() if value != old.env.get(name)]
+        if variables:
+            yield "set_env", (old.kind, old.name, variables[0], new.env[variables[0]])
