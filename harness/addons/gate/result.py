@@ -19,7 +19,7 @@ from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import normalize_reason
+from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
@@ -321,10 +321,9 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
     grouped: dict[tuple[Verdict, str], list[tuple[str, ClusterVariant, RunSummary]]] = {}
     for stage, shape, summary in runs:
         if is_failed_run(summary, shape):
-            key = summary.verdict, normalize_reason(summary.reasons[0])
-            grouped.setdefault(key, []).append((stage, shape, summary))
+            grouped.setdefault(failure_key(summary), []).append((stage, shape, summary))
     failures = []
-    for (verdict, kind), group in grouped.items():
+    for group in grouped.values():
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes, release = {variant for _, variant, _ in group}, shape.versions.kube_ovn
@@ -333,8 +332,8 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
         )
         failures.append(
             FailureMode(
-                verdict,
-                kind,
+                shortest.verdict,
+                describe_failure(shortest),
                 len(group),
                 stage_names,
                 len(shapes),

@@ -547,7 +547,7 @@ def _load_input(name: str, options: GateOptions, user_cluster: ClusterSpec | Non
             todo="remove --sandbox; shell scripts do not need a sandbox",
         )
     reason = programs.unavailable_reason(name) if parse_error or is_executable else ""
-    reason = reason or programs.find_placeholder(data)
+    reason = reason or programs.find_placeholder(data, name)
     if parse_error and reason:
         raise parse_error
     if reason or not (is_executable or parse_error):
@@ -729,7 +729,7 @@ def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: 
     for text in subjects:  # If a program can run here, its mutants are executed instead of analyzed.
         if not is_program(text) or is_saved_plan(read_bytes(text)):
             chosen += _load_subjects(text, options)
-        elif reason := programs.unavailable_reason(text) or programs.find_placeholder(read_file(text)):
+        elif reason := programs.unavailable_reason(text) or programs.find_placeholder(read_file(text), text):
             print_message(f"note: {text} is only analyzed, not run: {reason}")
             chosen += _load_subjects(text, options)
         else:
