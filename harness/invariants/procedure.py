@@ -318,6 +318,10 @@ class KickConfirmed(Invariant):
         self._pending_kicks: dict[Database, ServerEntry] = {}
         self._reported: set[Database] = set()
 
+    @property
+    def has_pending_kick(self) -> bool:
+        return bool(self._pending_kicks)
+
     def on_look(self, view: ClusterView) -> None:
         """Stop tracking the kicks that are now committed. Later server failures cannot undo a committed removal."""
         for database, kicked in list(self._pending_kicks.items()):

@@ -11,7 +11,7 @@ import pytest
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
@@ -50,6 +50,14 @@ def test_manual_removal_passes_gate_as_written(page):
 def test_manual_removal_stops_safely_if_node_is_lost(fault):
     run = run_script(ENGLISH, infer_program_cluster(ENGLISH, ClusterSpec(), ()), [PlannedFault.parse(fault)])
     assert (run.code, run.failures) == (1, ()), run.output
+
+
+@pytest.mark.slow
+def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
+    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=TODAY), ())
+    kick = [change.number for change in run_script(ENGLISH, spec).changes if "cluster/kick" in change.what][-1]
+    run = run_script(ENGLISH, spec, [PlannedFault.parse(f"{kick}:during:restart@kube-ovn-control-plane")])
+    assert (run.code, run.failures) == (0, ()), run.output
 
 
 @in_a_sandbox

@@ -15,6 +15,7 @@ from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants.actions import OPERATOR, STOP_SERVERS, OperatorAction
+from harness.invariants.procedure import KickConfirmed
 from harness.runner.session import Observer
 
 Change = tuple[str, tuple[object, ...]]
@@ -48,6 +49,9 @@ class ActionReporter:
 
     def poll(self) -> None:
         """Report the effects of the commands that are still running, such as ``ssh NODE 'sleep 60; reboot'``."""
+        # The program may see a kick commit just before a fault hides that, so P4 must see every state that it sees.
+        if self._observer.monitor.get_property(KickConfirmed).has_pending_kick:
+            self._observer.look(self._cluster.view())
         for number, (request, node, before) in [*self._open.items()]:
             if node:
                 self._open[number] = request, node, self._report(request, node, before)
