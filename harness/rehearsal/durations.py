@@ -17,6 +17,8 @@ from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 
 MAX_SIMULATED_MEMBERS = 9
 """The largest ovn-central cluster that is simulated. Larger ones would take too long."""
+MAX_SIMULATED_MIB = 2048
+"""The largest database file for which a plan is timed. With a larger one, the simulation would take too long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +67,8 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     spec = _matching_spec(plan, view)
     if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
         return UNKNOWN_DURATIONS
+    if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
+        return Durations(unavailable_reason=f"files of more than {MAX_SIMULATED_MIB} MiB are too large to simulate")
     from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
     from harness.rehearsal.lab_setup import apply_initial_faults
     from harness.runner import Progress, run

@@ -133,7 +133,8 @@ class Releases:
 _LONG = re.compile(
     r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+(?P<size>[0-9,]+)\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)"
 )
-_BYTE_COUNT = re.compile(r"[0-9]{1,15}")
+_BYTE_COUNT = re.compile(r"[0-9]{1,11}")
+"""A file size below 100 GB. No server could load a larger file, and simulating it would take too long."""
 _LIST_OPTIONS = r"(?: -[1AabhlnrSt]+| --[\w=-]+)*"
 _LIST_COMMAND = re.compile(
     rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?(?:sudo )?l[sl]{_LIST_OPTIONS}"""

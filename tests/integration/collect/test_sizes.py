@@ -7,11 +7,14 @@ from contextlib import closing
 from dataclasses import replace
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from harness import executors
 from harness.addons.pasted.collect import script
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Database, sizes
+from harness.cluster.northd_probe import parse_interval
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, read_memory_limit
 from harness.cluster.spec import ClusterSpec
@@ -77,6 +80,13 @@ def test_view_is_equal_but_has_unknown_sizes_if_input_omits_them(collected):
 )
 def test_read_memory_limit_returns_bytes_or_none(resources, expected):
     assert read_memory_limit({"resources": resources}) == expected
+
+
+@given(st.text(alphabet='0123456789.+-eEKMGi" \n', max_size=12) | st.text(max_size=12))
+def test_parsers_return_number_or_none_for_any_text(text):
+    limit, interval = read_memory_limit({"resources": {"limits": {"memory": text}}}), parse_interval(text)
+    assert limit is None or limit > 0
+    assert interval is None or str(interval) in text
 
 
 def test_kube_backend_reads_sizes_periodically_within_status_query(tmp_path, monkeypatch):

@@ -137,6 +137,13 @@ def test_estimate_includes_member_that_is_down():
         assert estimate.total == pytest.approx(lab.now() - started, rel=0.1)
 
 
+def test_estimate_is_unavailable_for_huge_file():
+    with create_lab(sizes=DatabaseSizes(1, 90_000)) as lab:
+        estimate = estimate_durations(guarded.replace(lab.view(), OLD, NEW), lab.view())
+    assert (estimate.seconds, estimate.longest_stalls) == ((), ())
+    assert estimate.unavailable_reason
+
+
 def write_cluster_file(path: Path, sb_bytes: int) -> str:
     """Write a file of the first release of ``collect``, with another size of sb."""
     text = (TRANSCRIPTS_DIR / "clusters" / "version-1.txt").read_text()
