@@ -89,6 +89,13 @@ CONFIG=$DIR/kubeconfig
 PYTHON=${LAB_PYTHON:-.venv/bin/python} # The kind backend passes its own interpreter, which can import fake_kube.
 [ -x "$PYTHON" ] || PYTHON=python3
 PROGRESS_INTERVAL=30
+if [ "$INSTALL" = kube-ovn ]; then # These ranges must match ci/kind/values.
+  POD_RANGE=10.16.0.0/16 SERVICE_RANGE=10.96.0.0/12 JOIN_RANGE=100.64.0.0/16
+elif [ -n "$IPV6" ]; then # The offline image uses kind's default ranges.
+  POD_RANGE=fd00:10:244::/56 SERVICE_RANGE=fd00:10:96::/112 JOIN_RANGE=''
+else
+  POD_RANGE=10.244.0.0/16 SERVICE_RANGE=10.96.0.0/16 JOIN_RANGE=''
+fi
 
 quiet() { "$@" >>"$DIR/log" 2>&1 </dev/null || { tail -n 20 "$DIR/log" >&2 && die "command failed: $* -> see $DIR/log"; }; }
 has_kind() { type -P "$KIND" >/dev/null; }
@@ -99,7 +106,7 @@ source ci/kind/chart.sh
 
 config() {
   local i networking=()
-  [ "$INSTALL" = lab ] || networking+=('podSubnet: 10.16.0.0/16' 'serviceSubnet: 10.96.0.0/12')
+  [ "$INSTALL" = lab ] || networking+=("podSubnet: $POD_RANGE" "serviceSubnet: $SERVICE_RANGE")
   [ "$INSTALL" = lab ] && [ -z "$KUBERNETES" ] || networking+=('disableDefaultCNI: true')
   [ -z "$IPV6" ] || networking+=('ipFamily: ipv6' 'apiServerAddress: 127.0.0.1')
   printf 'kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n'
@@ -220,10 +227,20 @@ ensure_cluster() {
     config >"$DIR/kind.yaml"
     create_cluster ${NODE_IMAGE:+--image "$NODE_IMAGE"}
   fi
+  install_local_routes
   copy_kubectl
   [ "$INSTALL" = lab ] || return 0 # With the chart, the nodes become Ready once Kube-OVN is installed as their CNI.
   [ -z "$KUBERNETES" ] || quiet ci/kind/packages.sh network "$NAME"
   wait_until 180 "all nodes to be Ready" all_nodes_ready
+}
+
+# Keep traffic to Service and pod addresses off the default route of each node, also after the node reboots.
+install_local_routes() {
+  local node script=/kind/local-routes.sh
+  for node in $(nodes); do
+    quiet docker cp ci/kind/local-routes.sh "$node:$script"
+    quiet docker exec "$node" sh "$script" install "$SERVICE_RANGE" "$POD_RANGE" ${JOIN_RANGE:+"$JOIN_RANGE"}
+  done
 }
 
 # Try up to three times. kind picks a free port for each control plane before Docker binds it, so another node or process
