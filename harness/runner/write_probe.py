@@ -50,6 +50,9 @@ WRITE_TIMEOUT = 5
 
 RETRY_DELAY = 0.5
 
+SECOND_MEMBER_DELAY = 1.0
+"""The real seconds after which a write without a response is also sent through another member."""
+
 _EXEC_TIMEOUT = WRITE_TIMEOUT + 3.0
 
 _COLUMNS = {Database.NB: "external_ids", Database.SB: "options"}
@@ -73,10 +76,11 @@ class ProbeHistory(History):
 
     The latency of a write to sb is the time from the start of the write in nb until ovn-northd's copy is in sb. The
     gaps between writes cannot be used, because the probe pauses on purpose. ``failure_reason`` is the reason why the
-    probe could not write at all.
+    probe could not write at all. ``interval`` is the pause after each write, in seconds.
     """
 
     failure_reason: str = ""
+    interval: float = INTERVAL
 
     def gaps(self, database: Database) -> list[tuple[float, float]]:
         writes = (write for write in self.writes if write.database is database)
@@ -106,6 +110,7 @@ class WriteProbe(ExecutorWrapper):
         self._started = 0.0
         self._stopped: float | None = None
         self._failure = ""
+        self._interval = INTERVAL
         self._stop_requested = threading.Event()
         self._threads: list[threading.Thread] = []
 
@@ -138,6 +143,7 @@ class WriteProbe(ExecutorWrapper):
                     ),
                 ]
             )
+        self._interval = interval
         for database in DATABASES:
             self._threads.append(threading.Thread(target=self._write, args=(database, interval), daemon=True))
             self._threads[-1].start()
@@ -151,7 +157,10 @@ class WriteProbe(ExecutorWrapper):
 
     def history(self) -> History:
         writes = sorted((w for each in self._writes.values() for w in tuple(each)), key=lambda write: write.invoked)
-        return ProbeHistory(self._started, self._stopped or self.now(), tuple(writes), failure_reason=self._failure)
+        stopped = self._stopped or self.now()
+        return ProbeHistory(
+            self._started, stopped, tuple(writes), failure_reason=self._failure, interval=self._interval
+        )
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         """Return the writes that the server on ``node`` has applied, or None if it does not respond.
@@ -211,7 +220,7 @@ class WriteProbe(ExecutorWrapper):
         while not self._stop_requested.is_set() and not self._failure:
             pods = [*self._pods(database).values()] if not failures or self._has_lock() else []
             started = self.now()
-            seconds = self._attempt(database, pods[self._pod_index[database] % len(pods)], write.row) if pods else None
+            seconds = self._attempt_with_fallback(database, pods, write.row) if pods else None
             if seconds is not None and is_stalled:
                 writes[-1] = replace(write, acknowledged=started + seconds)
                 return
@@ -234,6 +243,36 @@ class WriteProbe(ExecutorWrapper):
         members = sorted((not status.is_leader, node) for node, status in view.statuses(database) if status.is_member)
         pods = ((node, view.central_pod(node)) for _, node in members)
         return {node: pod.name for node, pod in pods if pod is not None}
+
+    def _attempt_with_fallback(self, database: Database, pods: Sequence[str], row: str) -> float | None:
+        """Write through the current member and, while it is slow, through the others. Return the shortest latency.
+
+        One busy or frozen member is not a stall of the database. All attempts end before this returns, so that none of
+        them is still running when the next value is written.
+        """
+        index, started = self._pod_index[database] % len(pods), self.now()
+        latencies: list[float] = []
+        has_returned = threading.Event()
+
+        def try_other_members() -> None:
+            for pod in (*pods[index + 1 :], *pods[:index]):
+                if latencies or has_returned.is_set():
+                    return
+                delay = self.now() - started
+                if (latency := self._attempt(database, pod, row)) is not None:
+                    latencies.append(delay + latency)
+
+        fallback = threading.Timer(SECOND_MEMBER_DELAY, try_other_members)
+        fallback.daemon = True
+        fallback.start()
+        try:
+            if (seconds := self._attempt(database, pods[index], row)) is not None:
+                latencies.append(seconds)
+        finally:
+            has_returned.set()
+            fallback.cancel()
+            fallback.join()
+        return min(latencies, default=None)
 
     def _attempt(self, database: Database, pod: str, row: str) -> float | None:
         """Set the counter through ``pod``. Return the seconds until ``database`` had the value, or None on failure."""

@@ -14,6 +14,7 @@ import pytest
 
 from harness import executors
 from harness.cluster import DATABASES, Database
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, StepFailed
 from harness.executor import Reply
@@ -240,3 +241,15 @@ def test_probe_resumes_after_lock_is_renewed(monkeypatch: pytest.MonkeyPatch) ->
     assert written.wait(20)
     writes.stop()
     lab.close()
+
+
+def test_probe_reports_no_stall_if_only_its_current_member_is_blocked(real_ovsdb: None) -> None:
+    with closing(executors.create("ovsdb", ClusterSpec(time_scale=0.2))) as lab:
+        probe = WriteProbe(lab, "kube-1", exec_on_real_servers(lab), lambda: None)
+        follower = list(probe._pods(Database.NB))[1]
+        probe._pod_index[Database.NB] = 1  # The probe moves to a follower after any failed attempt.
+        assert lab.inject(Fault(FaultKind.PAUSE, (follower,)))
+        probe._write_next(Database.NB)
+        history = probe.stop()
+        assert history.acknowledged(Database.NB) == ("1",)
+        assert history.longest_stall(Database.NB) * lab.spec.time_scale < cluster_writes.WRITE_TIMEOUT

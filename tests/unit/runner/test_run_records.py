@@ -201,7 +201,7 @@ def test_write_probe_uses_long_interval_unless_ovs_is_3_3_or_later(monkeypatch, 
     writes.stop()
     assert (threads, joined) == ([(NB, interval, True), (SB, interval, True)], [10, 10])
     executor.sleep(3.0)
-    assert writes.stop().stopped == 3.0
+    assert (writes.stop().stopped, writes.history().interval) == (3.0, interval)
 
 
 def test_write_probe_tries_members_in_turn_and_writes_single_key():
