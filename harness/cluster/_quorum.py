@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, Report, health
@@ -11,17 +11,25 @@ from harness.cluster.forecast import Standing
 
 
 class QuorumSample(NamedTuple):
-    """The members of ``database`` and the hosts of the running ones, from the time ``at`` until the next sample."""
+    """The members of ``database`` and the hosts of the running ones, from the time ``at`` until the next sample.
+
+    If ``is_observed`` is false, the quorum during that time is unknown. The other fields repeat the last sample.
+    """
 
     at: float
     database: Database
     members: tuple[str, ...]
     running: frozenset[str]
+    is_observed: bool = True
 
     @property
     def margin(self) -> int:
         """The number of further server failures that the database can tolerate. It is negative without quorum."""
         return Standing(self.members, self.running).margin
+
+    def with_running(self, hosts: Collection[str]) -> QuorumSample:
+        """Return a copy in which the members at ``hosts`` are running too."""
+        return self._replace(running=self.running.union(host for host in self.members if host in hosts))
 
 
 QuorumReader = Callable[[], Sequence[QuorumSample]]
@@ -31,7 +39,7 @@ QuorumReader = Callable[[], Sequence[QuorumSample]]
 def watch_quorum(executor: object) -> QuorumReader | None:
     """Return a reader for the changes of quorum from now on, or None if the executor's quorum must be polled.
 
-    Executors provide this through an optional ``watch_quorum`` method. The ``sim`` and ``ovsdb`` backends have it.
+    Executors provide this through an optional ``watch_quorum`` method. All built-in backends have it.
     """
     watch: Callable[[], QuorumReader | None] | None = getattr(executor, "watch_quorum", None)
     return watch() if watch is not None else None
@@ -45,8 +53,31 @@ def sample_from_view(view: ClusterView, database: Database) -> QuorumSample | No
     return QuorumSample(view.at, database, members, health.running_hosts(view, database).intersection(members))
 
 
+def sample_from_reports(
+    at: float, database: Database, reports: Sequence[Report], previous: QuorumSample | None
+) -> QuorumSample | None:
+    """Return the quorum if exactly the servers with a status in ``reports`` are running.
+
+    If there are none, the members are those of the ``previous`` sample. Without that sample, the result is None.
+    """
+    statuses = _find_participants(database, reports)
+    if not statuses:
+        return QuorumSample(at, database, previous.members, frozenset()) if previous is not None else None
+    # Without a leader, the longest log has the newest configuration. The highest term does not indicate that, because a
+    # server that has missed its own removal keeps starting elections.
+    leaders = [status for status in statuses if status.is_leader]
+    if leaders:
+        authority = max(leaders, key=lambda status: (status.term, status.log_end))
+    else:
+        authority = max(statuses, key=lambda status: (status.log_end, status.term))
+    alive = {(status.server_id[:4], status.address) for status in statuses}
+    members = tuple(sorted(host_of(entry.address) for entry in authority.servers))
+    running = frozenset(host_of(entry.address) for entry in authority.servers if (entry.sid4, entry.address) in alive)
+    return QuorumSample(at, database, members, running)
+
+
 class QuorumLog:
-    """The changes of quorum in a lab, which knows whether each of its servers is running.
+    """The changes of quorum in one cluster.
 
     One thread at a time may call :meth:`record`. Readers may run in other threads.
     """
@@ -57,28 +88,15 @@ class QuorumLog:
 
     def record(self, at: float, database: Database, reports: Sequence[Report]) -> None:
         """Add a sample if the quorum has changed. ``reports`` has the status of every running server."""
-        previous = self._latest.get(database)
-        statuses = _find_participants(database, reports)
-        if statuses:
-            # Without a leader, the longest log has the newest configuration. The highest term does not indicate that,
-            # because a server that has missed its own removal keeps starting elections.
-            leaders = [status for status in statuses if status.is_leader]
-            if leaders:
-                authority = max(leaders, key=lambda status: (status.term, status.log_end))
-            else:
-                authority = max(statuses, key=lambda status: (status.log_end, status.term))
-            alive = {(status.server_id[:4], status.address) for status in statuses}
-            members = tuple(sorted(host_of(entry.address) for entry in authority.servers))
-            running = frozenset(
-                host_of(entry.address) for entry in authority.servers if (entry.sid4, entry.address) in alive
-            )
-        elif previous is not None:
-            members, running = previous.members, frozenset()
-        else:
-            return
-        if previous is None or (previous.members, previous.running) != (members, running):
-            self._latest[database] = QuorumSample(at, database, members, running)
-            self._samples.append(self._latest[database])
+        if (sample := sample_from_reports(at, database, reports, self._latest.get(database))) is not None:
+            self.add(sample)
+
+    def add(self, sample: QuorumSample) -> None:
+        """Add ``sample``, unless it differs from the database's latest sample only in its time."""
+        previous = self._latest.get(sample.database)
+        if previous is None or previous._replace(at=sample.at) != sample:
+            self._latest[sample.database] = sample
+            self._samples.append(sample)
 
     def open_reader(self, at: float) -> QuorumReader:
         """Return a reader that starts at the time ``at``. Each reader has its own position in the log."""

@@ -43,7 +43,7 @@ class ServerTimeline:
 class Margin:
     """The number of failures that a database tolerates from the time ``at`` until the next entry.
 
-    The number is negative if the database has no quorum, and None if its members are unknown.
+    The number is negative if the database has no quorum, and None if that is unknown.
     """
 
     at: float

@@ -84,6 +84,8 @@ def run(
         except OvnswapError as failed:  # The client failed to start, or the final poll failed.
             error = failed
         finally:
+            session.observer.catch_up()  # The run may have ended because the cluster could no longer be polled.
+            unobserved = recorder.unobserved_periods(lab.executor.now())
             history = client.stop() if client is not None else None
         is_lab = Capability.FAULTS in lab.executor.capabilities
         checks_end_state = history is not None and not isinstance(error, Interrupted) if is_lab else error is None
@@ -105,6 +107,7 @@ def run(
         lowest_tolerance=session.lowest_tolerance,
         forecast_tolerance=plan.lowest_tolerance(session.before) if session.before is not None else {},
         recorder=recorder,
+        unobserved=unobserved,
     )
 
 

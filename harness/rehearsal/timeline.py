@@ -37,6 +37,11 @@ class Timeline:
         return self._margin.seconds_without_quorum
 
     @property
+    def seconds_unobserved(self) -> float:
+        """Return the time during which it is unknown whether both databases had quorum."""
+        return self._margin.seconds_unobserved
+
+    @property
     def lowest_tolerance(self) -> int:
         """Return the lowest number of server failures that either database could tolerate during the run."""
         return min(self._margin.lowest.values(), default=99)

@@ -139,12 +139,13 @@ def _table_lines(comparison: Comparison, backend: str) -> list[str]:
 
 
 def _format_cells(summary: RunSummary) -> dict[Aspect, str]:
+    unobserved = f" (and {summary.unobserved:.1f} s not observed)" if summary.unobserved else ""
     return {
         Aspect.OUTCOME: VERDICT_NAMES[summary.verdict],
         Aspect.FIRST_ATTEMPT: ", ".join(summary.ends) or "-",
         Aspect.NB_STALL: f"{summary.stalls[0]:.1f} s",
         Aspect.SB_STALL: f"{summary.stalls[1]:.1f} s",
-        Aspect.NO_QUORUM: f"{summary.without:.1f} s",
+        Aspect.NO_QUORUM: f"{summary.without:.1f} s{unobserved}",
     }
 
 
@@ -189,5 +190,6 @@ def _run_data(summary: RunSummary, report: ComparisonReport) -> dict[str, Any]:
     fields = summary_data(summary, report.replay_arguments)
     # These commands would contain the lab's node names, which the command line does not accept.
     del fields["replay"], fields["replayOvsdb"]
+    fields["secondsUnobserved"] = summary.unobserved
     fields["faultTargets"] = [{"role": item.role or None, "tolerance": item.tolerance} for item in summary.moments]
     return fields

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cluster import DATABASES, backup_file
+from harness.cluster import DATABASES, Database, backup_file
 from harness.cluster.client_history import History
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
@@ -33,6 +33,7 @@ class RunOutcome:
         lowest_tolerance: The lowest number of failures that each database could tolerate during the run.
         forecast_tolerance: The plan's forecast of ``lowest_tolerance``.
         recorder: The recorded events of the run.
+        unobserved: The start and end of each period in which a database's quorum was unknown.
     """
 
     plan: Plan
@@ -49,6 +50,7 @@ class RunOutcome:
     lowest_tolerance: Mapping[str, int] = field(default_factory=dict)
     forecast_tolerance: Mapping[str, int] = field(default_factory=dict)
     recorder: RunRecorder | None = None
+    unobserved: Mapping[Database, Sequence[tuple[float, float]]] = field(default_factory=dict)
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -108,6 +110,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     if run.lowest_tolerance:
         worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
         lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
+    lines += _unobserved_lines(run)
     lines += [
         f"{'outage: ' if predicted else 'OUTAGE: '} {message}"
         for message, predicted in run.quorum_loss_messages.items()
@@ -125,6 +128,16 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     return lines
 
 
+def _unobserved_lines(run: RunOutcome) -> list[str]:
+    """Format the time during which a loss of quorum would not have been detected."""
+    totals = []
+    for database, periods in run.unobserved.items():
+        if periods:
+            seconds = sum(end - start for start, end in periods)
+            totals.append(f"{database} {seconds:.0f} s in {format_count(len(periods), 'period')}")
+    return [f"unknown: quorum was not observed for part of the run: {', '.join(totals)}"] if totals else []
+
+
 def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
     """Format the measurements of the client that wrote during the run."""
     if reason := probe_failure(history):
@@ -132,6 +145,8 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
     nb, sb = (len(history.acknowledged(database)) for database in DATABASES)
     stalls = ", ".join(f"{db} {history.longest_stall(db):.1f} s" for db in DATABASES)
     sb_suffix = "copied from nb to sb" if isinstance(history, ProbeHistory) else "of them seen in sb"
+    if isinstance(history, ProbeHistory):
+        stalls += f" (probe interval: {history.interval:.3g} s; shorter stalls can be missed)"
     lines = [f"client:  {format_count(nb, 'write')} acknowledged in nb, {sb} {sb_suffix}; longest stall: {stalls}"]
     if end is None:
         return lines
@@ -172,7 +187,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
     end_times = [*(step.started for step in run.steps[1:]), history.stopped if history is not None else 0.0]
     for step, until in zip(run.steps, end_times, strict=False):
         stalls = None
-        if history is not None:
+        if history is not None and not probe_failure(history):
             stalls = {
                 db.value: round(history.longest_stall_starting_within(db, step.started, until), 3) for db in DATABASES
             }
@@ -183,6 +198,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         for database in DATABASES:
             rows, stall = len(history.acknowledged(database)), round(history.longest_stall(database), 3)
             client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
+        client["probeIntervalSeconds"] = history.interval if isinstance(history, ProbeHistory) else None
         client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked_databases)}
     final_state = end and {
         "members": {name: list(members) for name, members in end.members.items()},
@@ -207,6 +223,10 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "steps": steps,
         "client": client or None,
         "lowestMargin": dict(run.lowest_tolerance),
+        "unobserved": {
+            database.value: [{"from": round(start, 3), "until": round(end, 3)} for start, end in periods]
+            for database, periods in run.unobserved.items()
+        },
         "end": final_state,
     }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import asdict, replace
+from itertools import pairwise
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster._quorum import QuorumSample, sample_from_view
@@ -82,7 +83,7 @@ class RunRecorder:
 
     def record_quorum(self, sample: QuorumSample) -> None:
         """Record a change of quorum that the backend has reported."""
-        self._record_margin(sample.at, sample.database, sample.margin)
+        self._record_margin(sample.at, sample.database, sample.margin if sample.is_observed else None)
 
     def _record_margin(self, at: float, database: Database, servers: int | None) -> None:
         line = self._margins[database]
@@ -118,6 +119,21 @@ class RunRecorder:
         return tuple(self._steps)
 
     # -- result -------------------------------------------------------------------------------------------------
+
+    def unobserved_periods(self, until: float) -> dict[Database, tuple[tuple[float, float], ...]]:
+        """Return the start and end of each period in which a database's quorum was unknown, up to ``until``.
+
+        The time before a database's first observation is omitted, because it may not have had any server.
+        """
+        periods = {}
+        for database, margins in self._margins.items():
+            intervals = pairwise([*margins[1:], Margin(until, None)])
+            periods[database] = tuple(
+                (margin.at, following.at)
+                for margin, following in intervals
+                if margin.tolerated_failures is None and margin.at < following.at
+            )
+        return periods
 
     def recording(
         self, backend: str, verdict: str, reasons: tuple[str, ...], history: History | None = None

@@ -14,7 +14,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, chdir
+from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -42,7 +42,7 @@ from harness.executors.kind.requirements import LAB_SCRIPT, ROOT
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.api import connect as read_kubeconfig
-from harness.executors.kube.executor import KubernetesExecutor
+from harness.executors.kube.executor import POLL_INTERVAL, KubernetesExecutor
 from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
@@ -210,6 +210,15 @@ class KindExecutor(KubernetesExecutor):
 
     def _sample_latency(self) -> None:
         self._clock.call_later(LATENCY_SAMPLE_INTERVAL, self._sample_latency)
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep, and keep polling, so that the quorum is also observed during the pauses of a rehearsal."""
+        until = self.now() + seconds
+        while until - self.now() > POLL_INTERVAL:
+            super().sleep(POLL_INTERVAL)
+            with suppress(OvnswapError):  # The period is reported as not observed.
+                self.view()
+        super().sleep(max(0.0, until - self.now()))
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         def check_condition() -> T | None:

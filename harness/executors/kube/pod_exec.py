@@ -115,6 +115,11 @@ class ExecJob:
         self._thread = threading.Thread(target=work, name=f"exec {place.pod}", daemon=True)
         self._thread.start()
 
+    def wait(self, seconds: float) -> bool:
+        """Wait at most ``seconds``, and return whether the command has finished or its deadline has passed."""
+        self._thread.join(max(0.0, min(seconds, self._deadline - time.monotonic())))
+        return not self._thread.is_alive() or time.monotonic() >= self._deadline
+
     def result(self) -> ExecResult:
         """Wait until the command finishes or the deadline passes, and return the result."""
         # Give the thread time to report its own timeout.

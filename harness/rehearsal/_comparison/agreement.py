@@ -29,12 +29,14 @@ class Aspect(Enum):
 
 def find_disagreements(predicted: RunSummary, actual: RunSummary) -> tuple[Aspect, ...]:
     """Return the aspects in which the runs differ by more than their timing explains."""
+    # The real time without quorum can be longer than the measured one by the time that was not observed.
+    closest_without = min(max(predicted.without, actual.without), actual.without + actual.unobserved)
     differs = {
         Aspect.OUTCOME: predicted.verdict is not actual.verdict,
         Aspect.FIRST_ATTEMPT: predicted.ends[:1] != actual.ends[:1],
         Aspect.NB_STALL: _are_far_apart(predicted.stalls[0], actual.stalls[0]),
         Aspect.SB_STALL: _are_far_apart(predicted.stalls[1], actual.stalls[1]),
-        Aspect.NO_QUORUM: _are_far_apart(predicted.without, actual.without),
+        Aspect.NO_QUORUM: _are_far_apart(predicted.without, closest_without),
     }
     return tuple(aspect for aspect, is_different in differs.items() if is_different)
 

@@ -142,7 +142,7 @@ class _Chart:
             width = max(self._x(end) - left, 1.5)
             if tolerated is None:
                 marks.append(
-                    box(left, zero, width, SERVER_HEIGHT, "unknown", f"{format_time(start)}: membership is unknown")
+                    box(left, zero, width, SERVER_HEIGHT, "unknown", f"{format_time(start)}: quorum is unknown")
                 )
             elif tolerated < 0:
                 marks.append(box(left, zero, width, height, "below", f"{format_time(start)}: no quorum"))

@@ -7,7 +7,6 @@ import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -18,7 +17,7 @@ from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.diagnosis.conditions import access
-from tests.support.operations.backend_adapter import lab  # noqa: F401
+from tests.support.operations.backend_adapter import finished_job, lab  # noqa: F401
 from tests.support.operations.operators import Operators
 from tests.support.views import A, B, C, healthy
 
@@ -37,7 +36,7 @@ def block_exec(lab: SimulatedExecutor, tmp_path: Path, monkeypatch: pytest.Monke
 
         def job(api: Any, place: pod_exec.ContainerRef, command: Sequence[str], *rest: Any) -> Any:
             is_blocked = lab.now() < end and lab.kube.pods[place.pod].node in nodes
-            return SimpleNamespace(result=lambda: result) if is_blocked else run(api, place, command, *rest)
+            return finished_job(result) if is_blocked else run(api, place, command, *rest)
 
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "ExecJob", job)

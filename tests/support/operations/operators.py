@@ -9,7 +9,6 @@ import json
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -26,7 +25,7 @@ from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.runner import Progress
 from tests.support.api_server import kubeconfig
 from tests.support.cli import ovnswap
-from tests.support.operations.backend_adapter import LabApi, LabJob, use_lab_clock
+from tests.support.operations.backend_adapter import LabApi, LabJob, finished_job, use_lab_clock
 
 LEASE = "Lease", "kube-system", lease.LEASE_NAME
 
@@ -104,7 +103,7 @@ class Operators:
         else:
             return LabJob(api, place, command, *rest)
         result = ExecResult(ExecOutcome.DONE if reply.ok else ExecOutcome.NONZERO, reply.code, reply.text.encode(), b"")
-        return SimpleNamespace(result=lambda: result)
+        return finished_job(result)
 
     def type(self, *arguments: str, stdin: str = "") -> Result:
         """Run a command against the lab, adding ``--backend kube`` if the command has that option."""

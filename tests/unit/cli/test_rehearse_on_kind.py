@@ -207,7 +207,9 @@ def test_plans_agree_if_only_real_plan_moves_monitor() -> None:
 )
 def test_durations_disagree_only_beyond_timing_noise(predicted: float, actual: float, agrees: bool) -> None:
     def summarize(seconds: float) -> Any:
-        return SimpleNamespace(verdict=Verdict.DONE, ends=("done",), stalls=(0.0, seconds), without=seconds)
+        return SimpleNamespace(
+            verdict=Verdict.DONE, ends=("done",), stalls=(0.0, seconds), without=seconds, unobserved=0.0
+        )
 
     expected = () if agrees else (Aspect.SB_STALL, Aspect.NO_QUORUM)
     assert find_disagreements(summarize(predicted), summarize(actual)) == expected

@@ -7,6 +7,7 @@ import base64
 import gzip
 import hashlib
 import json
+import math
 import re
 import socket
 from contextlib import nullcontext
@@ -31,7 +32,7 @@ from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResul
 from tests.support.cluster_descriptions import build_cluster
 from tests.support.messages import mentions, numbers_in
 from tests.support.operations.api_faults import edit_next_response, failing, intercept_once
-from tests.support.operations.backend_adapter import LabJob, lab, real  # noqa: F401
+from tests.support.operations.backend_adapter import LabJob, finished_job, lab, real  # noqa: F401
 from tests.support.views import A, B, C, D
 
 NB, SB = DATABASES
@@ -57,7 +58,7 @@ def commands(monkeypatch):
     def job(api, place, command, timeout, stdin=b""):
         script.sent.append((place, list(command), timeout))
         result = script.answers.pop(0) if script.answers else LabJob(api, place, command, timeout, stdin).result()
-        return SimpleNamespace(result=lambda: result)
+        return finished_job(result)
 
     for module in (pod_exec, ovsdb_commands):
         monkeypatch.setattr(module, "ExecJob", job)
@@ -302,37 +303,19 @@ def test_unresponsive_server_gets_short_timeout_until_it_responds(scripted, comm
     assert poll(TIMEOUT) == (True, [5, 5]), "during a rollout, a slow server's previous status should be reused"
 
 
-def test_timeout_for_unresponsive_server_grows_with_response_time_of_others(lab, scripted, commands):
-    slow = ExecResult(ExecOutcome.NONZERO, 1, b"", b"no")
-
-    def job(_api, place, _command, seconds):
-        commands.sent.append(seconds)
-        return SimpleNamespace(result=lambda: lab.sleep(1.0) or (TIMEOUT if place.pod == unresponsive_pod else slow))
-
-    unresponsive_pod = lab.view().central_pod(C).name
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(ovsdb_commands, "ExecJob", job)
-        for _ in range(3):
-            scripted.view()
-    assert [round(seconds) for seconds in commands.sent[2::6]] == [30, 2 + 2 * 2, 2 + 2 * 4]
-    assert (scripted.timing.election, scripted.timing.restart) == (9, 60)
+def test_timeout_for_unresponsive_server_grows_with_response_time_of_others(lab, real):
+    real.api.takes = {A: 3.0, B: 3.0, C: math.inf}
+    real.view()
+    started = lab.now()
+    real.view()
+    assert lab.now() - started == pytest.approx(2 + 2 * 3, abs=0.3)
+    assert (real.timing.election, real.timing.restart) == (9, 60)
 
 
-@pytest.mark.parametrize(("has_responded", "delay"), [(True, 20.0), (False, 0.0)])
-def test_view_has_time_of_late_response_but_not_of_timeout(lab, scripted, has_responded, delay):
-    response = ExecResult(ExecOutcome.NONZERO, 1, b"", b"no")
-    frozen_pod, started = lab.view().central_pod(C).name, scripted.now()
-
-    def wait_for_frozen_pod():
-        lab.sleep(max(0.0, started + 20.0 - scripted.now()))
-        return response if has_responded else TIMEOUT
-
-    def job(_api, place, _command, _seconds):
-        return SimpleNamespace(result=wait_for_frozen_pod if place.pod == frozen_pod else lambda: response)
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(ovsdb_commands, "ExecJob", job)
-        assert scripted.view().at == pytest.approx(started + delay)
+@pytest.mark.parametrize(("response_time", "delay"), [(20.0, 20.0), (math.inf, 0.0)])
+def test_view_has_time_of_late_response_but_not_of_timeout(real, response_time, delay):
+    real.api.takes, started = {C: response_time}, real.now()
+    assert real.view().at == pytest.approx(started + delay)
 
 
 def test_server_that_times_out_on_first_query_is_unresponsive_during_rollout(scripted, commands):

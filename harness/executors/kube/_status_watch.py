@@ -1,0 +1,178 @@
+"""Wait for the status queries of one poll, and keep observing the quorum while a server does not respond.
+
+A server with a large database can block for many seconds, and a busy kubelet can delay an exec. Neither is a failure,
+so a query normally gets its full timeout. It is abandoned earlier only if the node is frozen or powered off: the node
+runs no command at all, and the other servers have lost contact with both of its servers.
+
+The poll waits in rounds. In each round, the servers that have already responded are queried again.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import product
+from typing import NamedTuple
+
+from harness.cluster import DATABASES, Database, MemberStatus, Report
+from harness.cluster._peer_contact import PeerContact, find_contact
+from harness.cluster._polled_quorum import PolledQuorum
+from harness.executors.kube import ovsdb_commands, pod_exec
+from harness.executors.kube.api import ApiServerClient
+from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
+
+ROUND_SECONDS = 2.0
+"""The time for which a round waits for the other servers after its first response."""
+
+CHECK_INTERVAL = 0.1
+"""The interval at which a round checks for its first response, in seconds."""
+
+ABANDONED = ExecResult(ExecOutcome.TIMEOUT, None, b"", b"", "timed out, and the other servers cannot reach this node")
+"""The result of a query to a node that is frozen or powered off."""
+
+
+class Server(NamedTuple):
+    """The server of ``database`` on a node. ``host`` is the node's address."""
+
+    node: str
+    host: str
+    container: ContainerRef
+    database: Database
+
+
+class Response(NamedTuple):
+    """The result of a query, and the time at which it was received."""
+
+    result: ExecResult
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
+class _Round:
+    """The reports of the servers whose state was determined at the time ``at``: either running or stopped."""
+
+    at: float
+    reports: Mapping[Server, Report]
+
+    def statuses(self, database: Database) -> list[MemberStatus]:
+        reports = (report for report in self.reports.values() if report.database is database)
+        return [report.status for report in reports if report.status is not None]
+
+    def contact(self, server: Server) -> PeerContact:
+        return find_contact(self.statuses(server.database), server.host)
+
+
+class StatusWatch:
+    """The waiting part of each poll. ``quorum`` has the observations, and ``now`` is the executor's clock."""
+
+    def __init__(self, api: ApiServerClient, now: Callable[[], float]) -> None:
+        self._api = api
+        self._now = now
+        self.quorum = PolledQuorum(now)
+
+    def wait(self, queries: Mapping[Server, ExecJob], timed_out_before: Collection[Server]) -> dict[Server, Response]:
+        """Return the response to each of the ``queries``, and record the quorum until the last one has arrived.
+
+        ``timed_out_before`` has the servers whose query timed out in the previous poll.
+        """
+        running = dict(queries)
+        responses: dict[Server, Response] = {}
+        node_checks: dict[str, ExecJob] = {}
+        rounds: list[_Round] = []
+        while True:
+            at, received = self._collect(running)
+            responses = received | responses
+            rounds.append(_Round(at, _to_reports(received)))
+            unresponsive = _find_unresponsive_nodes(
+                [server for server in queries if server not in responses], responses
+            )
+            for node, servers in unresponsive.items():
+                is_dead = all(server in timed_out_before for server in servers) or _has_no_reply(node_checks.get(node))
+                if is_dead and all(rounds[-1].contact(server).is_lost for server in servers):
+                    responses.update(dict.fromkeys(servers, Response(ABANDONED, self._now())))
+            if len(responses) == len(queries):
+                break
+            # Both servers of a node can be busy at the same time, so check whether the node still runs commands.
+            for node in unresponsive.keys() - node_checks.keys():
+                container, timeout = unresponsive[node][0].container, ovsdb_commands.STATUS_TIMEOUT
+                node_checks[node] = pod_exec.ExecJob(self._api, container, ["sh", "-c", ":"], timeout)
+            for server, response in received.items():
+                del running[server]
+                if not response.result.is_outcome_unknown:
+                    running[server] = ovsdb_commands.start_status_query(self._api, server.container, server.database)
+        self._record(list(queries), rounds)
+        return responses
+
+    def _collect(self, running: Mapping[Server, ExecJob]) -> tuple[float, dict[Server, Response]]:
+        """Wait for one round. Return the time of its first response, and all of its responses."""
+        jobs = list(running.values())
+        while jobs and not any(job.wait(0.0) for job in jobs):
+            jobs[0].wait(CHECK_INTERVAL)
+        at = received_at = self._now()
+        received = {}
+        for server, job in running.items():
+            was_finished = job.wait(0.0)
+            if was_finished or job.wait(max(0.0, at + ROUND_SECONDS - self._now())):
+                result = job.result()
+                if not was_finished and not result.is_outcome_unknown:
+                    received_at = self._now()
+                received[server] = Response(result, received_at)
+        return at, received
+
+    def _record(self, servers: Sequence[Server], rounds: Sequence[_Round]) -> None:
+        """Record the quorum in each round.
+
+        A server that is lost at the end of the poll counts as stopped since the last message that it sent.
+        """
+        last = rounds[-1]
+        stopped_since = {}
+        for server in servers:
+            if server not in last.reports and (contact := last.contact(server)).is_lost:
+                stopped_since[server] = last.at - contact.seconds
+        for current, database in product(rounds, DATABASES):
+            in_contact, unknown = set(), set()
+            for server in servers:
+                if server.database is not database or server in current.reports:
+                    continue
+                if stopped_since.get(server, math.inf) < current.at:
+                    continue
+                if current.contact(server).is_recent:
+                    in_contact.add(server.host)
+                else:
+                    unknown.add(server.host)
+            reports = [report for report in current.reports.values() if report.database is database]
+            self.quorum.observe(current.at, database, reports, in_contact, unknown)
+
+
+def _to_reports(responses: Mapping[Server, Response]) -> dict[Server, Report]:
+    """Return the report of each server that has sent its status, or that is certainly not running."""
+    return {
+        server: ovsdb_commands.to_report(server.node, server.database, result)
+        for server, (result, _) in responses.items()
+        if result.ok or _is_server_stopped(result)
+    }
+
+
+def _is_server_stopped(result: ExecResult) -> bool:
+    """Check whether a failed query shows that the server is not running.
+
+    A blocked server causes a timeout of ovn-appctl instead, either before or after it has printed its status.
+    """
+    return not (result.query_failed or result.code == ovsdb_commands._TIMEOUT_EXIT_CODE or result.stdout)
+
+
+def _find_unresponsive_nodes(
+    pending: Sequence[Server], responses: Mapping[Server, Response]
+) -> dict[str, list[Server]]:
+    """Group the ``pending`` servers by node, and omit the nodes on which another query has succeeded or failed."""
+    responsive = {server.node for server, response in responses.items() if not response.result.is_outcome_unknown}
+    nodes: dict[str, list[Server]] = {}
+    for server in pending:
+        if server.node not in responsive:
+            nodes.setdefault(server.node, []).append(server)
+    return nodes
+
+
+def _has_no_reply(job: ExecJob | None) -> bool:
+    return job is not None and (not job.wait(0.0) or job.result().is_outcome_unknown)
