@@ -198,6 +198,9 @@ class WorstMargin(Invariant):
         """Each change of a database's members, or of which of them are running, in order."""
         self.seconds_at_zero_tolerance = 0.0
         self.seconds_without_quorum = 0.0
+        self.seconds_unobserved = 0.0
+        """The time during which a database's quorum was unknown. The other two totals do not include it."""
+        self._unobserved: set[Database] = set()
         self._latest: dict[Database, QuorumSample] = {}
         self._measured_until = 0.0
 
@@ -216,6 +219,10 @@ class WorstMargin(Invariant):
     def on_quorum(self, sample: QuorumSample) -> None:
         self._measure_until(sample.at)
         database, margin = sample.database, sample.margin
+        if not sample.is_observed:
+            self._unobserved.add(database)
+            return
+        self._unobserved.discard(database)
         before = self.margins.get(database, 0)
         if margin < 0 <= before:
             self._record_quorum_loss(sample.at, database, sample.members, sample.running)
@@ -232,9 +239,11 @@ class WorstMargin(Invariant):
         if self.margins:
             if at <= self._measured_until:
                 return
-            worst = min(self.margins.values())
+            worst = min((margin for db, margin in self.margins.items() if db not in self._unobserved), default=0)
             if worst < 0:
                 self.seconds_without_quorum += at - self._measured_until
+            elif self._unobserved:
+                self.seconds_unobserved += at - self._measured_until
             elif worst == 0:
                 self.seconds_at_zero_tolerance += at - self._measured_until
         self._measured_until = at

@@ -135,6 +135,8 @@ class RunSummary:
     """The explanation of a write stall above the gate's limit, if the run had no fault and otherwise passed."""
     northd_backoff: float = 0.0
     """The part of the longest write stall that is due to the simulated ovn-northd's reconnection back-off."""
+    unobserved: float = 0.0
+    """The time during which the quorum of a real cluster was unknown. ``at_zero`` and ``without`` do not include it."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -473,6 +475,7 @@ class RehearsalRun:
             explanation=self._explain(reasons) if needs_explanation else None,
             stall_explanation=self._create_explainer().explain_stall(undelayed) if has_long_stall else None,
             northd_backoff=max(nb, sb) - stall,
+            unobserved=self._timeline.seconds_unobserved,
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:

@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
+from harness.cluster._quorum import QuorumReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
@@ -29,6 +30,7 @@ from harness.executors.backend import RETRY_DELAY, Object
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, ClusterExecutor, ObjectSnapshot, is_rolling
 from harness.executors.kube import discovery, lease, ovsdb_commands, permissions, pod_log
 from harness.executors.kube import list_cache as big_cluster
+from harness.executors.kube._status_watch import Server, StatusWatch
 from harness.executors.kube.api import ApiServerClient, RemoteObjects
 from harness.executors.kube.api import connect as _connect
 from harness.executors.kube.discovery import CENTRAL, Installation
@@ -87,6 +89,8 @@ class KubernetesExecutor(ClusterExecutor):
         self._election_timer = 5.0
         self._nodes_with_leader: frozenset[str] = frozenset()
         self._rolling = False
+        self._addresses_by_node: dict[str, str] = {}
+        self._status_watch = StatusWatch(api, self.now)
         self._unresponsive: set[tuple[str, Database]] = set()
         self._response_time = 0.0
         self._responded_at = 0.0
@@ -227,13 +231,19 @@ class KubernetesExecutor(ClusterExecutor):
                     self.objects, self.installation.namespace, self.start_time, objects
                 )
         self._rolling = is_rolling(objects.workloads, objects.pods)
+        self._addresses_by_node = {node.name: node.address for node in objects.nodes if node.name in objects.central}
         return objects
+
+    def watch_quorum(self) -> QuorumReader:
+        """Return a reader for the changes of quorum that the polls show from now on."""
+        return self._status_watch.quorum.open_reader()
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
         """Query ``cluster/status`` of all servers concurrently.
 
         A server that did not respond to the previous call gets a short timeout. During a rollout, all timeouts are
         short. If a server then does not respond in time, its status from the previous call is returned.
+        :class:`StatusWatch` ends the wait for a frozen node early.
         """
         started, unresponsive = self.now(), self._unresponsive
         full_timeout = ROLLOUT_STATUS_TIMEOUT if self._rolling else ovsdb_commands.STATUS_TIMEOUT
@@ -245,19 +255,19 @@ class KubernetesExecutor(ClusterExecutor):
                 key = pods[node]["metadata"]["uid"], database
                 timeout = short_timeout if key in unresponsive else full_timeout
                 jobs[key] = (
-                    node,
+                    Server(node, self._addresses_by_node.get(node, ""), self._container(pods[node]), database),
                     ovsdb_commands.start_status_query(
                         self.api, self._container(pods[node]), database, timeout, with_size=key not in sizes
                     ),
                 )
         latest, timed_out = {}, set()
-        for key in sorted(jobs, key=unresponsive.__contains__):
-            node, job = jobs[key]
-            result = job.result()
+        responses = self._status_watch.wait(dict(jobs.values()), {jobs[key][0] for key in unresponsive & jobs.keys()})
+        for key, (server, _) in jobs.items():
+            node, (result, received_at) = server.node, responses[server]
             if result.is_outcome_unknown:
                 timed_out.add(key)
-            elif not timed_out:
-                self._responded_at = self.now()
+            else:
+                self._responded_at = max(self._responded_at, received_at)
                 self._response_time = self._responded_at - started
             reuse_report = result.is_outcome_unknown and self._rolling and key in self._last_reports
             latest[key] = self._last_reports[key] if reuse_report else ovsdb_commands.to_report(node, key[1], result)

@@ -8,9 +8,10 @@ from __future__ import annotations
 import copy
 import gzip
 import json
+import math
 import re
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
@@ -157,12 +158,11 @@ class LabJob:
     status is refreshed.
     """
 
-    _late: Callable[[], None] = staticmethod(lambda: None)
-
     def __init__(
         self, api: LabApi, place: pod_exec.ContainerRef, command: Sequence[str], timeout: float, stdin: bytes = b""
     ) -> None:
         printed, stderr = bytearray(), bytearray()
+        self._lab, self._finished_at = api.lab, 0.0
 
         async def read(_enough: int = 0) -> bytes:
             return stdin
@@ -175,8 +175,7 @@ class LabJob:
             self._result = ExecResult(ExecOutcome.NOT_STARTED, None, b"", b"", str(refusal), container_stopped=True)
             return
         takes = api.takes.get(pod["spec"]["nodeName"], 0.0)
-        over = api.lab.now() + min(takes, timeout)
-        self._late = lambda: api.lab.sleep(max(0.0, over - api.lab.now()))
+        self._finished_at = api.lab.now() + min(takes, timeout)
         if takes > timeout:
             self._result = ExecResult(ExecOutcome.TIMEOUT, None, b"", b"", f"no answer within {timeout:g} s")
             return
@@ -200,9 +199,20 @@ class LabJob:
         verdict, error = (ExecOutcome.NONZERO, f"exit code {code}") if code else (ExecOutcome.DONE, "")
         self._result = ExecResult(verdict, code, bytes(printed), bytes(stderr), error)
 
+    def wait(self, seconds: float) -> bool:
+        remaining = self._finished_at - self._lab.now()
+        if min(seconds, remaining) > 0:
+            self._lab.sleep(min(seconds, remaining))
+        return remaining <= seconds + 1e-6
+
     def result(self) -> ExecResult:
-        self._late()
+        self.wait(math.inf)
         return self._result
+
+
+def finished_job(result: ExecResult) -> Any:
+    """Return a replacement for an ``ExecJob`` that has already ended with ``result``."""
+    return SimpleNamespace(result=lambda: result, wait=lambda _seconds: True)
 
 
 class Renewals:
