@@ -11,6 +11,7 @@ import pytest
 from harness.cluster import DATABASES, Database
 from harness.cluster._peer_contact import find_contact
 from harness.cluster.faults import Fault, FaultKind
+from harness.executors.kind.executor import KindExecutor
 from harness.executors.kube import ovsdb_commands
 from harness.executors.kube.executor import POLL_INTERVAL
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
@@ -200,3 +201,12 @@ def test_contact_uses_connections_if_status_has_no_times(lab, is_connected):
     old_status = replace(leader, disconnections=None, connections=leader.connections if is_connected else ())
     contact = find_contact([old_status], host)
     assert (contact.is_recent, contact.is_lost) == (is_connected, not is_connected)
+
+
+def test_kind_executor_observes_quorum_while_sleeping(real, session):
+    real.__class__ = KindExecutor  # Its constructor needs Docker.
+    started = real.now()
+    real.sleep(31.0)
+    session.view()
+    assert real.now() - started == pytest.approx(31.0)
+    assert get_margin(session).seconds_unobserved == 0
