@@ -13,6 +13,7 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
+from harness.addons.gate._script_backups import check_backups
 from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
@@ -534,6 +535,8 @@ def lint_script_run(
     ]
     if procedure is None:
         change_findings += lint_recovery_commands(subject.file, calm)
+    else:
+        change_findings += check_backups(subject.file, calm)
     reported = {rule for rule, _ in source_findings}
     result = [
         *source_findings.values(),
