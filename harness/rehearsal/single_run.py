@@ -215,7 +215,7 @@ class RehearsalRun:
         self._oracle = Oracle(case, lab)
         observer = self._oracle.observer
         observer.trace = self._trace = RunTrace(lab.now())
-        self._waiver = StallWaiver(observer, is_accepted=case.wanted.accept_stall)
+        self._waiver = StallWaiver(observer, is_accepted=case.wanted.accepts_outage)
         self._timeline = Timeline(observer, recorder)
         self._injector = FaultInjector(lab, observer, self._timeline, case, reached)
         self._request = case.wanted
