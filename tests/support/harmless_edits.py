@@ -58,7 +58,7 @@ _CLEAR = "*([steps.ClearFiles(old.node, old.address, view.directory)] if has_nod
 _NEXT = "\n        "
 _ALL_STEPS = "(*plan.steps, *backups)"
 _BACKUP_NB = (
-    'kubectl -n kube-system exec "$(leader nb)" -c ovn-central -- ovsdb-client backup '
+    'kubectl -n kube-system exec "$(follower nb)" -c ovn-central -- ovsdb-client backup '
     "unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound >nb.backup\n"
 )
 _BACKUP_SB = _BACKUP_NB.replace("nb", "sb").replace("North", "South")
