@@ -11,7 +11,10 @@ MAX_ARGUMENT_BYTES = 128 * 1024 - 1
 """The longest argument that Linux passes to a program (MAX_ARG_STRLEN, without the terminating null byte)."""
 
 TRANSACTION_MEMORY_FACTOR = 60
-"""The free memory that a transaction requires in the server's container, as a multiple of its length."""
+"""The free memory that a transaction requires in the server's container, as a multiple of its length.
+
+A server grew by up to 23 times the length. The rest is for the client, and for ovn-northd's copy of the rows.
+"""
 
 NOT_SENT = 76
 """The exit code of :data:`TRANSACT` if it sent nothing, because the container lacks memory or python3."""
