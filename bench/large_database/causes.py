@@ -111,7 +111,8 @@ def _explain_busy_program(busy: Event, events: list[Event]) -> str:
             return "download"
         # ovn-northd may first finish an earlier computation, so the trigger can be one computation in the past.
         earlier = [event for event in events if _overlaps(event, 2 * busy.started - busy.ended - 2, busy.ended)]
-        if any(event.cause == "reconnect" and event.node == busy.node for event in earlier):
+        has_reconnected = any(event.cause == "reconnect" and event.node == busy.node for event in earlier)
+        if has_reconnected or any(event.cause == "leadership transfer" for event in earlier):
             return "ovn-northd recomputes after reconnecting"
         return "our probe" if any(event.cause == "probe" for event in earlier) else "ovn-northd recomputes"
     if "compaction" in local:
