@@ -377,6 +377,16 @@ def _find_method(executor: object, method: Callable[Concatenate[Any, _P], T]) ->
     return implementation
 
 
+def can_restore_rows(executor: object) -> bool:
+    """Return whether the executor behind any wrappers implements :meth:`BackupRestores.restore_rows`.
+
+    The simulator does not, because it has no real rows. Neither do executors that were written for an earlier release.
+    """
+    while (inner := getattr(executor, "inner", None)) is not None:
+        executor = inner
+    return _find_method(executor, BackupRestores.restore_rows) is not None
+
+
 def _list_leftovers(executor: Executor) -> list[str]:
     """Describe the processes and files that the closed ``executor`` failed to remove."""
     leftovers = _find_method(executor, LabResources.leftovers)

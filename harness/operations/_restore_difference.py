@@ -13,7 +13,7 @@ from harness.cluster import ClusterView
 from harness.cluster._row_difference import RowDifference
 from harness.cluster.backup_file import BackupFile
 from harness.cluster.procedure_names import PlanVerb
-from harness.executor import Executor
+from harness.executor import Executor, can_restore_rows
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps._restore import compare_with_backup
 
@@ -26,7 +26,7 @@ def with_comparison(request: PlanRequest, executor: Executor) -> PlanRequest:
 
     The function reuses its result, because a plan may be built several times, and a large copy takes minutes.
     """
-    if request.verb != PlanVerb.RESTORE or executor.name == "sim":
+    if request.verb != PlanVerb.RESTORE or not can_restore_rows(executor):
         return request
     differences: dict[str, RowDifference] = {}
 

@@ -20,7 +20,7 @@ from harness.cluster._row_difference import DatabaseRows, RowDifference, compare
 from harness.cluster.backup_file import INSTALLATION_ID_OPTION, check_readable
 from harness.cluster.backup_sources import select_sources
 from harness.errors import Refused, StepFailed
-from harness.executor import BackupRestores, Executor, Reply
+from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentKind, with_comment
@@ -191,9 +191,9 @@ class RestoreBackup(Step):
         _require_unchanged_backup(self.file, self.digest)
         leader = view.leader(self.database)
         assert leader is not None, "blocked() saw a leader in this view"
-        if executor.name == "sim":
+        if not can_restore_rows(executor):
             self._require_response(executor.restore(self.database, leader[0], Path(self.file)))
-            return Reply(0, "restored: the simulator has no real rows, so it committed one transaction")
+            return Reply(0, "restored: this backend cannot apply a difference, so it replaced all rows")
         difference = compare_with_backup(executor, view, self.database, self.file, self.digest)
         if not difference.tables:
             return Reply(0, str(difference))

@@ -24,6 +24,7 @@ from harness.procedures.steps import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.projection import with_workload
 from harness.report import json_data as data
 from harness.report.wording import subject
+from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.backups import create_backup, delete, insert, write_backup
 from tests.support.cli import error_message, ovnswap
 from tests.support.views import healthy
@@ -308,3 +309,15 @@ def test_offline_restore_can_be_rehearsed_with_faults(tmp_path, database):
     result = ovnswap("rehearse", "restore", str(path), "--offline", "--faults", faults, "--runs", "8", "-o", "json")
     assert result.exit_code == 0, result.output
     assert json.loads(result.stdout)["ends"]["done"] >= 6
+
+
+def test_restore_replaces_all_rows_through_executor_of_earlier_release(tmp_path):
+    class EarlierExecutor(FileBackedExecutor):
+        def restore(self, _database, _node, path):
+            self.now = path
+            return Reply(0, "")
+
+    view, backup = healthy(3).view(), create_backup(tmp_path / "nb.backup")
+    executor = EarlierExecutor(None)
+    restore(view, str(backup), "nb").steps[2].act(ExecutorWrapper(executor), view)
+    assert executor.now == backup
