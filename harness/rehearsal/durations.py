@@ -10,7 +10,7 @@ from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
-from harness.errors import BadInput, OvnswapError
+from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
@@ -107,6 +107,8 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     client.start(sparing=True)
     try:
         run(executor, plan, watch=watch)
+    except Interrupted:  # The operator has interrupted the command, so this is not a result of the simulation.
+        raise KeyboardInterrupt from None
     except (OvnswapError, WaitTimeout, ValueError) as error:
         problem = error.seen if isinstance(error, OvnswapError) else str(error)
         if plan.procedure == ProcedureName.DOCUMENTED:

@@ -131,7 +131,7 @@ class Releases:
 # -- files -----------------------------------------------------------------------------------------------------------
 
 _LONG = re.compile(
-    r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+(?P<size>[0-9,]+)\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)"
+    r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+(?P<size>[0-9,]+)\s+(?:\S+\s+\S+\s+\S+\s+)?(?P<name>.+)"
 )
 _BYTE_COUNT = re.compile(r"[0-9]{1,11}")
 """A file size below 100 GB. No server could load a larger file, and simulating it would take too long."""

@@ -57,6 +57,12 @@ def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
 
 
 @pytest.mark.slow
+def test_sizes_are_read_from_listing_without_dates_as_lab_prints_it(collected):
+    text, count = re.subn(r"(?m)^(-rw\S+ +\d+ +\S+ +\S+ +\d+) .* (\S+)$", r"\1 \2", collected["plain"])
+    assert count
+    assert read_cluster([Text("cluster.txt", text)]).view.file_bytes(SB) == 30 * MIB
+
+
 def test_view_is_equal_but_has_unknown_sizes_if_input_omits_them(collected):
     text = re.sub(r"(?m)^-rw\S+ .* (\S+)$", r"\1", collected["plain"])
     text = re.sub(r',"resources":\{"limits":\{[^}]*\}\}', "", text)

@@ -179,3 +179,14 @@ def test_advice_restores_overridden_timer():
         lab.sleep(5)
         assert lab.view().election_timer_ms == 5000
         assert finding.id not in [check.id for check in diagnosis.findings(lab.view())]
+
+
+def test_interrupted_estimate_is_not_reported_as_failed_simulation(monkeypatch):
+    def interrupt(*_arguments):
+        raise KeyboardInterrupt
+
+    with create_lab() as lab:
+        plan = guarded.replace(lab.view(), OLD, NEW)
+        monkeypatch.setattr(SimulatedExecutor, "kick", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            estimate_durations(plan, lab.view())

@@ -37,7 +37,7 @@ def detect_short_election_timer(view: ClusterView, files: Files) -> Iterator[Che
             f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to pause for "
             f"{pause:.1f} s, but the election timer is {timer_ms / 1000:g} s",
             "each restarted pod downloads the database from the leader, which then misses its heartbeats; the "
-            "resulting elections stall writes; ovnswap apply raises the timer during its run, but exports do not",
+            "resulting elections stall writes; ovnswap apply raises the timer temporarily, but plan.sh does not",
             f"raise the timer to {target_ms / 1000:g} s; a failed leader is then replaced only after that time",
             commands=tuple(_set_timer(view, database, node, timer_ms, target_ms)),
             evidence=(f"the size of {database.file}, and the status of {database} on {node}",),
