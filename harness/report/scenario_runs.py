@@ -6,6 +6,7 @@ plugin stays cheap.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -68,7 +69,9 @@ class RunLog:
 
     def to_data(self) -> dict[str, Any]:
         """Return plain values that pytest-xdist can send from a worker to the controller."""
-        return {"runs": list(map(asdict, self.runs)), "excused": list(map(asdict, self.excused))}
+        data = {"runs": list(map(asdict, self.runs)), "excused": list(map(asdict, self.excused))}
+        plain: dict[str, Any] = json.loads(json.dumps(data))  # xdist rejects subclasses of str, such as tagged text.
+        return plain
 
     def extend(self, data: dict[str, Any]) -> None:
         """Add the entries of a log that was serialized with :meth:`to_data`."""

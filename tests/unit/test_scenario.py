@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
+import execnet
 import pytest
 
 from harness import Tape, executors, scenario
@@ -13,7 +14,8 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
-from harness.report.scenario_runs import RunConditions, RunLog, collect
+from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
+from harness.util.tagged_text import tag
 from tests.support.cli import OLD_NODE
 
 
@@ -86,3 +88,8 @@ def test_remove_finishes_if_pods_became_ready_within_same_second() -> None:
     with closing(executors.create("sim", ClusterSpec(members=5), tape=Tape(seed=855))) as lab:
         old_node = scenario.target(lab, "leads-neither")
         scenario.assert_end(scenario.swap(lab, guarded.remove(lab.view(), old_node)))
+
+
+def test_run_log_can_be_sent_by_xdist_if_message_has_tags():
+    log = RunLog(excused=[ExemptedViolation("documented remove", "P1", tag("nb loses quorum", "symptom"))])
+    assert execnet.loads(execnet.dumps(log.to_data()))["excused"][0]["message"] == "nb loses quorum"
