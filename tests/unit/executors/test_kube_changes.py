@@ -64,8 +64,8 @@ def executor(config: Path) -> Iterator[KubernetesExecutor]:
 METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "kick": (Database.NB, "n1", "abcd"),
     "move_leadership": (Database.NB, "n1"),
-    "set_election_timer": (NB, A, 10_000),
-    "save_election_timer": (NB, 5000),
+    "set_election_timer": (Database.NB, "n1", 10_000),
+    "save_election_timer": (Database.NB, 5000),
     "label_node": ("n1", "kube-ovn/role", None),
     "annotate_pod": ("ovn-central-1", "x", "y"),
     "scale": ("ovn-central", 2),
