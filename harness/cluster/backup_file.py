@@ -297,6 +297,8 @@ def _run_ovsdb_tool(path: Path, *command: str) -> str:
         last_error = done.stderr.strip().splitlines()[-1:] or ["ovsdb-tool cannot read it"]
         if "memory exhausted" in last_error[0]:
             raise BadInput(f"ovsdb-tool ran out of memory while reading {path}", todo="use a machine with more memory")
+        if last_error[0].endswith("(End of file)"):
+            raise BadInput(f"{path} is truncated", why="its last record is incomplete", todo="use another backup")
         raise BadInput(
             f"{path} is not a valid database file: {last_error[0].removeprefix('ovsdb-tool: ')}",
             todo="use another backup",

@@ -207,7 +207,7 @@ class GateOptions(OptionGroup):
     "--runs",
     type=click.IntRange(1),
     metavar="N",
-    help="Maximum number of runs for each runbook, plan or procedure. The selection is deterministic.",
+    help="Maximum number of runs with faults for each runbook, plan or procedure. The selection is deterministic.",
 )
 @click.option("--jobs", type=click.IntRange(1, 256), help="Number of worker processes. Default: one per CPU.")
 @click.option(

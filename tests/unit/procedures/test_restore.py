@@ -61,7 +61,7 @@ def test_restore_rejects_unusable_file(tmp_path):
     truncated.write_bytes(valid.read_bytes()[:-40])
     packed = tmp_path / "night's.gz"
     packed.write_bytes(gzip.compress(valid.read_bytes()))
-    cases = {truncated: "not a valid database", tmp_path / "none": "No such file", tmp_path: "not a regular"}
+    cases = {truncated: "is truncated", tmp_path / "none": "No such file", tmp_path: "not a regular"}
     cases[packed] = r"is compressed -> gunzip -k '.*'\"'\"'s.gz', then"
     for path, pattern in cases.items():
         with pytest.raises(BadInput, match=pattern):
