@@ -46,7 +46,9 @@ def _exec_output(lab: LabExecutor, node: str, command: list[str]) -> str:
         return f"ovsdb-server (Open vSwitch) {lab.view().versions.ovs}.0\n"
     if "get-db-storage-status" in command[2]:
         return lab.status_text(next(db for db in DATABASES if db.schema in command), node).text + "status: ok\n"
-    if "check-cluster" in command[2] or command[-1].endswith(".log"):
+    if "tail -n" in command[2]:  # Each server log follows a heading, and has no warnings.
+        return "".join(f"{heading}\n" for heading in re.findall(r"echo '(== \S+)'", command[2]))
+    if "check-cluster" in command[2]:
         return ""
     assert "ls -1A" in command[2], command
     return "\n".join(lab.files(node).names or ())
