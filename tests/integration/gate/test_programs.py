@@ -24,8 +24,10 @@ from harness.addons.lab.sandbox.unsupported import assess_unsupported
 from harness.addons.runbooks.execution import script_run as scripts
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cli.inputs import programs
+from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.invariants.base import Violation
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.cli import error_message, ovnswap
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
@@ -495,7 +497,9 @@ CRICTL = "ssh kube-ovn-control-plane 'crictl stop $(crictl ps -q --name ovn-cent
     ],
 )
 def test_common_operator_command_gets_expected_verdict(tmp_path: Path, text: str, verdict: str) -> None:
-    path = write(tmp_path, "typed.sh", f"#!/bin/bash\nPLANE=node-role.kubernetes.io/control-plane\n{text}\n")
+    """A command that stops a member is harmless only after a check, because another member may already be down."""
+    check = "ovnswap check stop kube-ovn-control-plane || exit 1\n" if "control-plane" in text else ""
+    path = write(tmp_path, "typed.sh", f"#!/bin/bash\nPLANE=node-role.kubernetes.io/control-plane\n{check}{text}\n")
     result = ovnswap("gate", path, *QUICK_GATE_OPTIONS[2:], "--runs", "2", "-o", "json")
     assert json.loads(result.stdout)["subjects"][0]["verdict"] == verdict, result.output
 
@@ -504,7 +508,8 @@ def test_common_operator_command_gets_expected_verdict(tmp_path: Path, text: str
 @needs_kubectl
 def test_rebuilt_cluster_does_not_require_kicking_old_members(tmp_path: Path) -> None:
     run = scripts.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec())
-    end = replace(run.judged.end, violations=("P6: nb server 65e6 joins where 77b0 is still configured",))
+    violation = Violation("P6", "nb server 65e6 joins where 77b0 is still configured", at=90.0, database=Database.NB)
+    end = replace(run.judged.end, violations=(str(violation),))
     with_violation = replace(run, judged=replace(run.judged, end=end))
     assert with_violation.failures == ()
     assert end.violations[0] in replace(with_violation, leaderless_databases=()).failures

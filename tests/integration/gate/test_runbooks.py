@@ -62,7 +62,8 @@ def test_event_log_explains_version_specific_quorum_loss():
 def test_gate_reports_consequence_of_failed_command():
     """The runbook kicks from sb with the nb server ID, and the simulated operator continues after the error."""
     (failure,) = run_gate(OPERATOR_RUNBOOKS / "shrink.zh.md")["stories"]
-    assert (failure["what"].endswith("does not respond"), failure["line"]) == (True, 32)
+    assert (failure["what"].startswith("P5: "), failure["line"]) == (True, 32)
+    assert any(reason.endswith("does not respond") for reason in failure["reasons"])
     assert failure["replay"].startswith(f"ovnswap rehearse {OPERATOR_RUNBOOKS / 'shrink.zh.md'} --as-is")
 
 
@@ -75,7 +76,7 @@ def test_gate_runs_procedure_selected_by_verb_option_on_cluster_inferred_from_ru
         1,
         [format_execution_method(scripts.INTERPRETED)],
     )
-    assert re.search(r"\bunsafe: nb .*\b(majority|quorum)\b", replayed.stdout)
+    assert re.search(r"\bunsafe: P2: \d+ s: nb .*\b(majority|quorum)\b", replayed.stdout)
 
 
 def test_example_runbook_is_adapted_to_larger_cluster(tmp_path):
