@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -49,7 +50,8 @@ def test_long_interruption_between_kicks_loses_sb_quorum_but_no_data():
     command = ("replace", *REPLACE, "--accept-stall")
     result = ovnswap("rehearse", *command, *at("from sb:before:operator-dies", *command))
     assert result.exit_code == 1
-    assert "outcome: stuck: sb has no leader" in result.stdout
+    assert re.search(r"outcome: unsafe: P2: .*sb lost quorum", result.stdout), "--accept-stall does not cover the kicks"
+    assert "still unhealthy: sb has no leader" in result.stdout
 
 
 def test_replacing_node_with_itself_is_rejected():
