@@ -154,14 +154,21 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=managers.find_managing_tool(item["metadata"]),
         sets_version_compatibility=sets_version_compatibility(container_named(spec["template"]["spec"], container)),
-        placing={key: spec["template"]["spec"][key] for key in _PLACEMENT_FIELDS if key in spec["template"]["spec"]},
+        placing=_read_placement(spec),
         saved=saved_fields.read(item["metadata"]),
         settings=workload_settings.read(item, container_named(spec["template"]["spec"], container)),
         release=_container_release(spec["template"]["spec"], container),
     )
 
 
-_PLACEMENT_FIELDS = ("nodeSelector", "affinity", "tolerations")
+def _read_placement(spec: Object) -> dict[str, Any]:
+    """Return the fields that select a workload's nodes. A missing key means that the field is unknown."""
+    pod = spec["template"]["spec"]
+    placement = {key: pod[key] for key in ("nodeSelector", "affinity", "tolerations") if key in pod}
+    # The API server omits an empty list. It sets progressDeadlineSeconds, which shows that the object is complete.
+    if "progressDeadlineSeconds" in spec:
+        placement.setdefault("tolerations", [])
+    return placement
 
 
 def container_named(pod_spec: Object, name: str) -> Object:

@@ -12,7 +12,7 @@ _OVS_BRANCH_BY_MINOR = {10: "2.17", 11: "2.17", 12: "3.1", 13: "3.3", 14: "3.3"}
 NEWEST_KUBE_OVN = ("v1.14.41", "v1.15.24", "v1.16.2")
 """The newest release of each maintained Kube-OVN branch whose source was compared with ovnswap's model."""
 OLDEST_KUBE_OVN = "v1.10.0"
-NEWEST_KUBERNETES = (1, 36)
+NEWEST_KUBERNETES = (1, 37)
 """The newest Kubernetes release whose source was compared with ovnswap's model."""
 
 

@@ -387,7 +387,8 @@ def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ..
     checks = []
     if not node.ready:
         seen, why = f"node {node.name} is not Ready", "its server could not join"
-        checks.append(Check("NODE", REFUSED, seen, why, hosts=(node.address,)))
+        todo = f"start {node.name} again; otherwise choose another node"
+        checks.append(Check("NODE", REFUSED, seen, why, todo, hosts=(node.address,)))
     elif (closed := placement.scheduling_obstacle(view, node)) is not None:
         seen, todo = f"{CENTRAL} cannot be scheduled on {node.name}: {closed[0]}", closed[1]
         checks.append(Check("NODE", REFUSED, seen, "its server could not join", todo))

@@ -78,6 +78,13 @@ def test_plan_is_refused_with_error_if_exec_fails_everywhere(
     assert set(lab.kube.pods) == before
 
 
+def test_refusal_ends_when_exec_is_allowed_again(lab: SimulatedExecutor, block_exec: Blocker) -> None:  # noqa: F811
+    operators = block_exec(A, B, C, seconds=600)
+    assert operators.type("check", "remove", C).exit_code == ExitCode.REFUSED
+    lab.sleep(600)
+    assert operators.type("check", "remove", C).exit_code == ExitCode.OK
+
+
 def test_status_does_not_report_lost_quorum_if_only_follower_is_queried(
     lab: SimulatedExecutor,  # noqa: F811
     block_exec: Blocker,

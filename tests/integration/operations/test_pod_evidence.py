@@ -62,3 +62,5 @@ def test_chain_is_verified_with_whole_bundle(
     for raft in cluster.raft.values():
         raft.servers = [replace(server, address=server.address.replace("tcp:", "ssl:")) for server in raft.servers]
     assert read_evidence(monkeypatch, tmp_path, cluster.view())[0] == expected
+    install_certificates(tmp_path / "corrected", tmp_path, (*bundle, "renewed"), "renewed")
+    assert read_evidence(monkeypatch, tmp_path, cluster.view())[0] == [], "the advice is to correct the Secret"
