@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from itertools import product
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
 from harness.cluster._quorum import QuorumSample, sample_from_view
@@ -74,7 +75,7 @@ class QuorumMargin(Invariant):
     """Checks the cluster's actual state before each kick, pod deletion, reboot, file removal and rollout.
 
     A member that failed less than :attr:`RunContext.reaction_seconds` ago still counts as live, because the procedure
-    has had no time to see that failure.
+    has had no time to see that failure. This does not apply to a member that the procedure stopped itself.
     """
 
     id = "P1"
@@ -84,15 +85,26 @@ class QuorumMargin(Invariant):
 
     def begin(self) -> None:
         self._last_seen_live: dict[tuple[Database, str], float] = {}
+        self._stopping: set[tuple[Database, str]] = set()
+        """The servers that the procedure has stopped, and that were still live at the last poll."""
 
     def on_look(self, view: ClusterView) -> None:
-        for database in DATABASES if self.context.reaction_seconds else ():
-            for host in _current_standing(view, database).live:
-                self._last_seen_live[database, host] = view.at
+        if self.context.reaction_seconds:
+            live = {(database, host) for database in DATABASES for host in _current_standing(view, database).live}
+            self._stopping &= live
+            self._last_seen_live.update(dict.fromkeys(live - self._stopping, view.at))
 
     def on_act(self, act: OperatorAction) -> None:
-        if self.context.waived or not act.is_own:
+        if not act.is_own:
             return
+        if not self.context.waived:
+            self._check_action(act)
+        if self.context.reaction_seconds:
+            for server in product(DATABASES, _stopped_hosts(act)):
+                self._stopping.add(server)
+                self._last_seen_live.pop(server, None)
+
+    def _check_action(self, act: OperatorAction) -> None:
         for database in DATABASES:
             now = _current_standing(act.view, database)
             visible = Standing(now.members, now.live | self._find_unnoticed_failures(database, act.at))
@@ -105,6 +117,8 @@ class QuorumMargin(Invariant):
 
     def _find_unnoticed_failures(self, database: Database, at: float) -> frozenset[str]:
         """Return the hosts that the procedure may still take to be live at the time ``at``."""
+        if self.context.disturbed < 0 or not self.context.reaction_seconds:
+            return frozenset()
         since = at - self.context.reaction_seconds
         return frozenset(host for (db, host), seen in self._last_seen_live.items() if db is database and seen > since)
 

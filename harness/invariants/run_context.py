@@ -107,7 +107,7 @@ class RunContext:
     reaction_seconds: float = 0.0
     """How long a member must have been down before the procedure is expected to know that (P1, P3).
 
-    It is 0 for a plan, because the runner queries every server immediately before each step.
+    It is 0 during a step that has a precondition, because the runner checks that immediately before the action.
     """
 
     @property

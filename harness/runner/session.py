@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
@@ -17,14 +18,16 @@ from harness.cluster._quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, FileContents, LabExecutor, Reply, _find_method
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
 from harness.invariants.actions import MUTATING_METHODS, OPERATOR
 from harness.invariants.procedure import WorstMargin
+from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps import Step
 from harness.runner._explain.trace import RunTrace
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.journal import Journal
@@ -266,6 +269,8 @@ class ObservedExecutor(ExecutorWrapper):
         trace = self.observer.trace if self._actor == OPERATOR else None
         if trace is not None:
             watch = trace.start_attempt(watch)
+        if self._actor == OPERATOR and plan.procedure != ProcedureName.GUARDED:
+            watch = partial(self._allow_reaction_time, watch)
         try:
             result = Runner(self, plan, journal=journal, watch=watch, pace=pace, control=control).run()
         except OperatorDied:
@@ -277,6 +282,16 @@ class ObservedExecutor(ExecutorWrapper):
         if trace is not None:
             trace.has_finished = True
         return AttemptResult("done", result=result)
+
+    def _allow_reaction_time(self, watch: Callable[[Progress], None] | None, progress: Progress) -> None:
+        """Judge a step without a precondition like the same command in a script, and then call ``watch``."""
+        if progress.kind == "started":
+            has_precondition = type(progress.step).blocked is not Step.blocked
+            self.observer.monitor.context.reaction_seconds = 0.0 if has_precondition else REACTION_SECONDS
+            if not (has_precondition or progress.step.read_only):
+                self.observer.look(self.observer.current_view())  # Record the live members before a fault is injected.
+        if watch is not None:
+            watch(progress)
 
     def ended(self, how: str, reason: str = "") -> None:
         """Report to the observer that one execution of a plan has ended."""

@@ -15,13 +15,7 @@ pytestmark = pytest.mark.slow
 @pytest.mark.sampled("forms of a procedure", 8)
 @pytest.mark.parametrize("seed", range(32))
 def test_generated_procedure_gets_same_safety_verdict_in_every_form(tmp_path, seed: int) -> None:
-    procedure = generate(seed)
-    unsafe = find_unsafe_forms(procedure, tmp_path)
-    assert unsafe["script.sh"] == unsafe["runbook.md"]
-    if procedure.acts_before_fault_is_visible:
-        assert unsafe["python"] >= unsafe["script.sh"]
-    else:
-        assert unsafe["python"] == unsafe["script.sh"]
+    assert len(set(find_unsafe_forms(generate(seed), tmp_path).values())) == 1
 
 
 @pytest.mark.parametrize("is_checked", [False, True])
@@ -30,3 +24,15 @@ def test_every_form_is_unsafe_after_node_loss_unless_it_checks(tmp_path, action:
     procedure = Procedure(SPEC, (Operation(action, THIRD, 30, is_checked),), "node-loss", SECOND, 0)
     unsafe = find_unsafe_forms(procedure, tmp_path)
     assert set(unsafe.values()) == {not is_checked}
+
+
+@pytest.mark.parametrize("action", ["delete", "drain"])
+def test_no_form_is_blamed_for_fault_at_instant_of_its_command(tmp_path, action: str) -> None:
+    procedure = Procedure(SPEC, (Operation(action, FIRST, 30, True),), "crash", SECOND, 1)
+    assert set(find_unsafe_forms(procedure, tmp_path).values()) == {False}
+
+
+def test_every_form_is_blamed_for_member_that_it_has_just_stopped_itself(tmp_path) -> None:
+    operations = (Operation("delete", THIRD, 30, True), Operation("delete", SECOND, 0, False))
+    procedure = Procedure(SPEC, operations, "nb-only", THIRD, 1)
+    assert set(find_unsafe_forms(procedure, tmp_path).values()) == {True}

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.addons.gate.script_campaign import FAULTS, SCRIPT_REQUEST
-from harness.addons.gate.subject import KUBECTL_SECONDS
 from harness.addons.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
 from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -53,11 +52,6 @@ class Procedure:
     fault: str
     target: str
     after: int
-
-    @property
-    def acts_before_fault_is_visible(self) -> bool:
-        """Whether an operation follows the fault without a pause. Only a plan is expected to notice the fault then."""
-        return 0 < self.after < len(self.operations) and not self.operations[self.after].pause
 
 
 def generate(seed: int) -> Procedure:
@@ -134,7 +128,8 @@ def find_unsafe_forms(procedure: Procedure, directory: Path) -> dict[str, bool]:
     }
     for name, text in texts.items():
         (directory / name).write_text(text)
-        run = run_script(directory / name, spec, [hit], way=INTERPRETED, pace=KUBECTL_SECONDS)
+        # With pauses, the commands of the runbook would meet another state of the cluster.
+        run = run_script(directory / name, spec, [hit], way=INTERPRETED, pace=0.0)
         assert not run.refused, run.refused
         verdicts[name] = run.summary(Case(SCRIPT_REQUEST, spec, (hit,))).verdict
     return {name: verdict is Verdict.UNSAFE for name, verdict in verdicts.items()}

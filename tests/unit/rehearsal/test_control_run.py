@@ -76,9 +76,9 @@ def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
 
 
 def test_procedure_is_blamed_if_idle_cluster_survives_same_fault() -> None:
-    """The documented procedure kicks a member while another is down. An idle cluster recovers from that crash."""
+    """The documented procedure kicks a member while another is down. An idle cluster recovers from that reboot."""
     documented = Case(PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1), pace=15.0)
-    run = single_run.run(replace(documented, hits=(PlannedFault.parse(f"3:before:crash@{SECOND}"),)))
+    run = single_run.run(replace(documented, hits=(PlannedFault.parse(f"2:before:restart@{SECOND}"),)))
     assert run.verdict is Verdict.UNSAFE
     controls = Controls()
     assert controls.attribution_reason(run) == ""
