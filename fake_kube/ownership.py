@@ -26,6 +26,7 @@ SERVER_METADATA_FIELDS = (
     "creationTimestamp",
     "generation",
 )
+_encode_compactly = json.JSONEncoder(separators=(",", ":")).encode
 
 
 def leaf_fields(item: Object, other: Any = ...) -> dict[FieldPath, Any]:
@@ -51,9 +52,9 @@ def _collect_leaf_fields(name: str, part: Any, at: FieldPath, leaves: dict[Field
         others = other if isinstance(other, dict) else {}
         for key, value in part.items():
             _collect_leaf_fields(key, value, (*at, f"f:{key}"), leaves, others.get(key, ...))
-    elif isinstance(part, list) and part and all(_list_item_key(name, element) for element in part):
-        for element in part:
-            element_path = (*at, _list_item_key(name, element))
+    elif isinstance(part, list) and part and all(keys := [_list_item_key(name, element) for element in part]):
+        for key, element in zip(keys, part, strict=True):
+            element_path = (*at, key)
             leaves[*element_path, "."] = None
             _collect_leaf_fields("", element, element_path, leaves)
     else:
@@ -65,8 +66,10 @@ def _list_item_key(name: str, element: Any) -> str:
 
     An example is ``k:{"name":"a"}``. Return "" if the list has no merge key, or if the element lacks it.
     """
-    key = next((key for key in MERGE_KEYS.get(name, ()) if isinstance(element, dict) and key in element), None)
-    return f"k:{json.dumps({key: element[key]}, separators=(',', ':'))}" if key is not None else ""
+    for key in MERGE_KEYS.get(name, ()) if isinstance(element, dict) else ():
+        if key in element:
+            return f'k:{{"{key}":{_encode_compactly(element[key])}}}'
+    return ""
 
 
 def changed_fields(old: Object, new: Object) -> frozenset[FieldPath]:

@@ -76,7 +76,7 @@ class History:
 
     def longest_stall(self, database: Database) -> float:
         """Return the longest time, in seconds on the executor's clock, for which ``database`` acknowledged no write."""
-        return max(b - a for a, b in self.gaps(database))
+        return max([b - a for a, b in self.gaps(database)])
 
     def stalls(self, database: Database, longer_than: float) -> tuple[tuple[float, float], ...]:
         """Return the (start, end) of each gap between acknowledgements that exceeds ``longer_than`` seconds."""
@@ -91,9 +91,9 @@ class History:
 
     def acknowledgement_times(self, database: Database) -> list[float]:
         """Return the sorted acknowledgement times of ``database``, including those of skipped writes."""
-        acknowledged = [w.acknowledged for w in self.writes if w.database is database]
-        left_out = [rest[DATABASES.index(database)] for rest in self.rests]
-        return sorted([*(at for at in acknowledged if at is not None), *(at for at in left_out if at <= self.stopped)])
+        index, stopped = DATABASES.index(database), self.stopped
+        times = [w.acknowledged for w in self.writes if w.database is database and w.acknowledged is not None]
+        return sorted(times + [rest[index] for rest in self.rests if rest[index] <= stopped])
 
     def gaps(self, database: Database) -> list[tuple[float, float]]:
         """Return the (start, end) of each interval without an acknowledgement from ``database``, in order."""

@@ -80,7 +80,7 @@ def members(view: ClusterView, database: Database) -> tuple[ServerEntry, ...]:
 
 def member_hosts(view: ClusterView, database: Database) -> tuple[str, ...]:
     """Return the sorted hosts of :func:`members`. A host appears once for each server configured on it."""
-    return tuple(sorted(host_of(entry.address) for entry in members(view, database)))
+    return tuple(sorted([host_of(entry.address) for entry in members(view, database)]))
 
 
 def stale_members_at(view: ClusterView, database: Database, host: str) -> tuple[list[ServerEntry], list[ServerEntry]]:
@@ -100,10 +100,10 @@ def all_member_hosts(view: ClusterView) -> frozenset[str]:
 
 def live_hosts(view: ClusterView, database: Database) -> frozenset[str]:
     """Return the hosts of configured servers that respond, are cluster members and know a leader."""
-    configured = members(view, database)
+    configured = tuple([entry.sid4 for entry in members(view, database)])
     live: set[str] = set()
     for _, status in view.statuses(database):
-        if status.is_member and status.has_leader and any(status.server_id.startswith(e.sid4) for e in configured):
+        if status.is_member and status.has_leader and status.server_id.startswith(configured):
             live.add(host_of(status.address))
     return frozenset(live)
 

@@ -66,7 +66,7 @@ def is_updated(pod: Pod, workload: Workload) -> bool:
     This compares the environment instead of the template hash, because a paused Deployment has no ReplicaSet for its
     new template yet.
     """
-    return not pod.behind and all(pod.env.get(name) == value for name, value in workload.env.items())
+    return not pod.behind and workload.env.items() <= pod.env.items()
 
 
 def deletion_cost(pod: Pod) -> int:

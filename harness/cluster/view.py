@@ -500,6 +500,9 @@ class ClusterView:
     _leader_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
+    _main_leader_cache: dict[Database, tuple[str, MemberStatus] | None] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
     _nodes_by_name: dict[str, Node] = field(default_factory=dict, init=False, repr=False, compare=False)
     _cluster_id_cache: dict[Database, str | None] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Caches for frequently called methods."""
@@ -517,7 +520,10 @@ class ClusterView:
     def node_at(self, address: str) -> Node | None:
         """Return the node whose IP is the host of ``address``, or None."""
         host = host_of(address)
-        return next((node for node in self.nodes if node.address == host), None)
+        for node in self.nodes:
+            if node.address == host:
+                return node
+        return None
 
     def name_at(self, address: str) -> str:
         """Return the name of the node at ``address``, or the host if no node has that address."""
@@ -531,7 +537,10 @@ class ClusterView:
 
     def workload(self, name: str) -> Workload | None:
         """Return the workload with this name, such as ``ovn-central`` or ``ovs-ovn``, or None."""
-        return next((workload for workload in self.workloads if workload.name == name), None)
+        for workload in self.workloads:
+            if workload.name == name:
+                return workload
+        return None
 
     @property
     def node_ips(self) -> tuple[str, ...]:
@@ -541,7 +550,7 @@ class ClusterView:
 
     def pods_of(self, app: str) -> tuple[Pod, ...]:
         """Return the pods whose ``app`` label has this value, including terminating and Failed pods."""
-        return tuple(pod for pod in self.pods if pod.app == app)
+        return tuple([pod for pod in self.pods if pod.app == app])
 
     def central_pod(self, node: str) -> Pod | None:
         """Return the ovn-central pod on ``node``. Prefer an active pod to a terminating one, and ignore Failed pods."""
@@ -550,7 +559,10 @@ class ClusterView:
 
     def report(self, database: Database, node: str) -> Report | None:
         """Return the response of the server of ``database`` on ``node``, or None if it was not queried."""
-        return next((r for r in self.reports if r.database is database and r.node == node), None)
+        for report in self.reports:
+            if report.node == node and report.database is database:
+                return report
+        return None
 
     def statuses(self, database: Database) -> Iterator[tuple[str, MemberStatus]]:
         """Iterate over the (node, status) of every server of ``database`` that responded."""
@@ -596,10 +608,13 @@ class ClusterView:
         If several servers report themselves as leader, prefer the highest term, then the highest commit index, then
         the longest log.
         """
+        try:
+            return self._main_leader_cache[database]
+        except KeyError:
+            return self._main_leader_cache.setdefault(database, self._find_leader(database))
+
+    def _find_leader(self, database: Database) -> tuple[str, MemberStatus] | None:
         candidates = self.leaders(database)
-        # Fast path for the common case of a single leader.
-        if len(candidates) == 1 and candidates[0][1].cluster_id == self.cluster_id(database):
-            return candidates[0]
         if candidates:
             cluster = self.cluster_id(database)
             candidates = tuple(pair for pair in candidates if pair[1].cluster_id in (None, cluster))
@@ -635,7 +650,7 @@ class ClusterView:
 
     def _find_cluster(self, database: Database) -> str | None:
         statuses = [status for _, status in self.statuses(database) if status.cluster_id is not None]
-        ids = dict.fromkeys(status.cluster_id for status in statuses)
+        ids = dict.fromkeys([status.cluster_id for status in statuses])
         if len(ids) < 2:
             return next(iter(ids), None)
 

@@ -25,6 +25,8 @@ _DOLLAR_PLACEHOLDER = "\ue003"
 _RESERVED_WORDS = (b"then", b"elif", b"else", b"fi", b"do", b"done", b"esac", b"}")
 _SPLIT_EXPANSION = re.compile(rb"\$([A-Za-z_]\w*|[\d$])")
 EXPANSION_NODE_TYPES = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
+NODE_CACHE_SIZE = 16_384
+"""The size of each cache of facts about syntax nodes. A polling loop evaluates the same nodes thousands of times."""
 
 
 @lru_cache(maxsize=1)
@@ -36,7 +38,7 @@ def _parser() -> Parser:
     return Parser(Language(tree_sitter_bash.language()))
 
 
-@lru_cache(maxsize=256)  # Polling loops parse the same lines repeatedly.
+@lru_cache(maxsize=1024)  # Polling loops parse the same lines repeatedly.
 def parse(text: str) -> Tree:
     """Parse ``text``. Use :func:`decode_source` and :func:`node_source` to get the source text of the tree's nodes."""
     # Scripts use a here-document without a command as a block comment. Add the no-op command so that it parses.
@@ -93,6 +95,7 @@ def decode_source(part: bytes | None) -> str:
     return (part or b"").decode(errors="replace").replace(_DOLLAR_PLACEHOLDER, "$")
 
 
+@lru_cache(maxsize=NODE_CACHE_SIZE)
 def node_source(node: Node) -> str:
     """Return a node's source text, without the whitespace that precedes an expansion."""
     text = decode_source(node.text)

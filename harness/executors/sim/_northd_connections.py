@@ -13,6 +13,7 @@ After a reconnection, it only fetches the recent changes, but the active instanc
 from __future__ import annotations
 
 import hashlib
+from itertools import chain
 from math import inf
 
 from fake_raft import Process
@@ -71,7 +72,7 @@ class Session:
         self._backoff = Backoff(len(listed))
         self._attempts = 0
         self._next_attempt_at = now
-        self._heard_at = now
+        self.heard_at = now
         self.synced_at = now
         """The time at which ovn-northd has read its copy of the database."""
         self._size_model = machines.world.size_model
@@ -92,8 +93,8 @@ class Session:
         responds = not server.paused and self._machines.is_reachable(self._source, self._target)
         self.is_usable = responds and server.alive and server.is_leader
         if self.is_usable:
-            self._heard_at = now
-        elif responds or now - self._heard_at >= SILENCE_TIMEOUT:
+            self.heard_at = now
+        elif responds or now - self.heard_at >= SILENCE_TIMEOUT:
             if responds and server.alive:
                 self._backoff.reset()
             elif now < self._replied_at:
@@ -109,7 +110,7 @@ class Session:
         elif (server := target.server(self._database)) is not None and (server.is_leader or server.paused):
             # The kernel accepts connections for a paused process, so the session waits for its response.
             self.server, self._target, self.is_usable = server, target, not server.paused
-            self.connected_at = self._heard_at = now
+            self.connected_at = self.heard_at = now
             return
         self._next_attempt_at += self._backoff.next_delay()
 
@@ -123,23 +124,36 @@ class NorthdConnections:
         self._active: tuple[Session, float, float] | None = None
         """The sb session of the last active instance, and the times at which it connected to nb and to sb."""
         self._recomputed_at = 0.0
+        self._steady_state: tuple[int, list[SimulatedContainer]] | None = None
+        """The value of ``network.changes`` and the running instances, if every session was usable at the last update."""
+        self._updated_at = 0.0
 
     def update(self, now: float, preferred: SimulatedContainer | None) -> bool:
         """Update all sessions, and return whether the instance that holds the lock is connected to both leaders.
 
         The instance that connected to the leader of sb first holds the lock. In a tie, ``preferred`` gets it.
         """
-        running = {}
+        world = self._machines.world
+        containers = [item for item in self._machines.containers.values() if item.northd and not item.has_exited]
+        state, previous, self._updated_at = (world.network.changes, containers), self._updated_at, now
+        if self._steady_state is not None:
+            if state == self._steady_state and world.network.fault_free:
+                return True
+            for session in chain.from_iterable(self._sessions.values()):
+                session.heard_at = previous  # The skipped updates would have set this.
+        running, is_steady = {}, world.size_model is None
         holder_rank, holder = (inf, True), None
-        for container in self._machines.containers.values():
-            if container.has_exited or not container.northd or container.is_paused:
+        for container in containers:
+            if container.is_paused:
                 continue
             nb, sb = running[container] = self._sessions.get(container) or self._open(container, now)
             nb.update(now)
             sb.update(now)
+            is_steady = is_steady and nb.is_usable and sb.is_usable
             if sb.is_usable and (rank := (sb.connected_at, container is not preferred)) < holder_rank:
                 holder_rank, holder = rank, (nb, sb)
         self._sessions = running
+        self._steady_state = state if is_steady and running else None
         return holder is not None and holder[0].is_usable and self._has_recomputed(now, *holder)
 
     def _has_recomputed(self, now: float, nb: Session, sb: Session) -> bool:

@@ -74,7 +74,10 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
     @property
     def is_paused(self) -> bool:
         """Whether a server is unresponsive because its process was paused with SIGSTOP."""
-        return any(server.alive and server.paused for server in self.machine.servers.values())
+        for server in self.machine.servers.values():  # noqa: SIM110 (a generator takes three times as long)
+            if server.paused and server.alive:
+                return True
+        return False
 
     def is_healthy(self) -> bool:
         """Return whether ovn-healthcheck.sh would succeed."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 _TEMPLATE_BLOCK_PATTERN = re.compile(r"\{([^{}]*)\}")
@@ -43,24 +43,30 @@ def find(template: str, data: Any) -> str:
 
 
 def _select_values(path: str, data: Any) -> list[Any]:
-    values, offset = [data], 0
-    path = path.removeprefix("$").removeprefix("@")
-    if path in ("", "."):
-        return values
-    while offset < len(path):
-        step = _PATH_STEP_PATTERN.match(path, offset)
-        if step is None:
-            raise LookupError(f"unsupported JSONPath expression: {path}")
-        offset = step.end()
-        values = [value for parent in values for value in _apply_step(step, parent)]
+    values = [data]
+    for name, step in _parse_path(path):
+        if name is not None:
+            values = [value[name] for value in values if isinstance(value, dict) and name in value]
+        else:
+            values = [value for parent in values for value in _select_items(step, parent)]
     return values
 
 
-def _apply_step(step: re.Match[str], value: Any) -> list[Any]:
-    name = step["name"] or step["key"]
-    if name is not None:
-        name = re.sub(r"\\(.)", r"\1", name)
-        return [value[name]] if isinstance(value, dict) and name in value else []
+@lru_cache(maxsize=1024)
+def _parse_path(path: str) -> tuple[tuple[str | None, re.Match[str]], ...]:
+    """Return the steps of ``path``, each with the field that it names, or with None if it selects list items."""
+    path = path.removeprefix("$").removeprefix("@")
+    steps, offset = [], 0
+    while path != "." and offset < len(path):
+        step = _PATH_STEP_PATTERN.match(path, offset)
+        if step is None:
+            raise LookupError(f"unsupported JSONPath expression: {path}")
+        offset, name = step.end(), step["name"] or step["key"]
+        steps.append((None if name is None else re.sub(r"\\(.)", r"\1", name), step))
+    return tuple(steps)
+
+
+def _select_items(step: re.Match[str], value: Any) -> list[Any]:
     items = list(value.values()) if isinstance(value, dict) else value
     if step["all"]:
         return list(items)

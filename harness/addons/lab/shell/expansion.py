@@ -31,6 +31,9 @@ _PARAMETER_EXPANSION_PATTERN = re.compile(
     r"([#!]?)(\w+|[@*#?$!-])(?:\[(.*?)\])?(?:(:?[-=+?]|:|%%?|##?|//?|\^\^|,,)(.*))?", re.DOTALL
 )
 _BRACE_EXPANSION_PATTERN = re.compile(r"\{(?:([^{}]*,[^{}]*)|(\d{1,4})\.\.(\d{1,4}))\}")
+_NUMBERED_PREFIX = re.compile(r"\$\d\w")
+_PLAIN_WORD = re.compile(r"""([-\w=/.:,%+@]+)|'([^']*)'|"([^"$`\\]*)\"""", re.ASCII)
+_ESCAPABLE_CHARACTERS = {"string": '$`"\\\\', "heredoc_body": "$`\\\\"}
 MAX_BRACE_WORDS = 10_000
 """The maximum number of words that one brace expansion produces."""
 
@@ -88,20 +91,26 @@ class WordExpander:
     async def expand_fields(self, nodes: Iterable[Node]) -> list[str]:
         result = list[str]()
         for node in nodes:
+            if (word := _read_plain_word(node)) is not None:
+                self._shell.check_size_limits(len(word))
+                result.append(word)
+                continue
             for text in islice(_expand_braces(await self.expand_marked(node)), MAX_BRACE_WORDS):
                 self._shell.check_size_limits(len(text) + 200 * text.count(_GAP))
                 for field in filter(None, text.split(_GAP)):
-                    folder, name = posixpath.split(field)
-                    files, folder, names = self._shell.files, remove_quote_marks(folder), list[str]()
-                    if re.search(r"[*?]|\[[^]]{1,9}\]", name) and '"' not in name and files.is_folder(folder or "."):
-                        entries = (entry for entry in files.names(folder or ".") if entry[0] != "." or name[0] == ".")
-                        names = [
-                            posixpath.join(folder, entry)
-                            for entry in entries
-                            if re.fullmatch(glob_to_regex(name), entry)
-                        ]
-                    result += names or [remove_quote_marks(field)]
+                    result += self._match_files(field) or [remove_quote_marks(field)]
         return result
+
+    def _match_files(self, field: str) -> list[str]:
+        """Return the paths that the last component of ``field`` matches, if it is a glob pattern."""
+        if "*" not in field and "?" not in field and "[" not in field:
+            return []
+        folder, name = posixpath.split(field)
+        files, folder = self._shell.files, remove_quote_marks(folder)
+        if not re.search(r"[*?]|\[[^]]{1,9}\]", name) or '"' in name or not files.is_folder(folder or "."):
+            return []
+        entries = (entry for entry in files.names(folder or ".") if entry[0] != "." or name[0] == ".")
+        return [posixpath.join(folder, entry) for entry in entries if re.fullmatch(glob_to_regex(name), entry)]
 
     async def text(self, node: Node | None) -> str:
         """Expand a word without field splitting or globbing, as in an assignment."""
@@ -111,7 +120,7 @@ class WordExpander:
         text, kind = grammar.node_source(node), node.type
         if kind in ("raw_string", "ansi_c_string"):
             return _QUOTES + _mark_quoted(text[1:-1] if kind == "raw_string" else unescape(text[2:-1]))
-        if re.match(r"\$\d\w", text) and kind == "simple_expansion":  # $1_db means $1 followed by _db.
+        if kind == "simple_expansion" and _NUMBERED_PREFIX.match(text):  # $1_db means $1 followed by _db.
             return await self.expand_text(f'"${{{text[1]}}}"' if quoted else f"${{{text[1]}}}") + text[2:]
         if kind in ("simple_expansion", "expansion"):
             values = await self._expand_parameter(text[1:] if kind == "simple_expansion" else text[2:-1])
@@ -132,22 +141,11 @@ class WordExpander:
 
     async def _expand_parts(self, node: Node, *, quoted: bool, splits: bool) -> str:
         """Expand a string, here-document or concatenation by joining its literal text and its expansions."""
-        escapable = {"string": '$`"\\\\', "heredoc_body": "$`\\\\"}.get(node.type)
-        data, result, is_string = node.text or b"", "", node.type == "string"
-        offset, end = (data.index(b'"') + 1, len(data) - 1) if is_string else (0, len(data))
-        for child in [*(part for part in node.named_children if not part.type.endswith("_content")), None]:
-            text = grammar.decode_source(data[offset : child.start_byte - node.start_byte if child else end])
-            text += grammar.leading_whitespace(child) if child else ""
-            if escapable:
-                text = re.sub(rf"\\(?:\n|([{escapable}]))", lambda part: part[1] or "", text).translate(
-                    _MARK_QUOTED_TABLE
-                )
-            result += text + (
-                await self.expand_marked(child, quoted=quoted or bool(escapable), splits=splits) if child else ""
-            )
+        result, is_quoted = "", quoted or node.type in _ESCAPABLE_CHARACTERS
+        for text, child in _split_parts(node):
+            result += text + (await self.expand_marked(child, quoted=is_quoted, splits=splits) if child else "")
             self._shell.check_size_limits(0, len(result))
-            offset = child.end_byte - node.start_byte if child else offset
-        return result or _QUOTES * (b"@" not in data)
+        return result or _QUOTES * ("@" not in grammar.node_source(node))
 
     async def expand_text(self, text: str) -> str:
         """Apply :meth:`expand_marked` to text without a syntax node, such as the word in ``${x:-word}``."""
@@ -186,7 +184,7 @@ class WordExpander:
         match, shell = _PARAMETER_EXPANSION_PATTERN.fullmatch(text), self._shell
         if match is None:
             raise Unknown(f"${{{text[:80]}}}: not supported by the built-in shell")
-        prefix, name, index, operator, operand = (group or "" for group in match.groups())
+        prefix, name, index, operator, operand = match.groups("")
         all_marker = index if index in ("@", "*") else name if name in ("@", "*") else ""
         if prefix == "!" and not all_marker:
             name = "".join(shell.values(name).values())
@@ -206,9 +204,9 @@ class WordExpander:
             values = [shell.missing(name)]
         if prefix == "#":
             return [str(len(values if all_marker else values[0]))]
-        values = await self._apply_operator(
-            values, operator, operand, first=int(name == all_marker) if all_marker else None
-        )
+        if operator:
+            first = int(name == all_marker) if all_marker else None
+            values = await self._apply_operator(values, operator, operand, first)
         return [shell.variables.get("IFS", " ")[:1].join(values)] if all_marker != "@" else values
 
     async def _apply_operator(self, values: list[str], operator: str, operand: str, first: int | None) -> list[str]:
@@ -247,8 +245,31 @@ class WordExpander:
         return [match[1] if (match := re.fullmatch(capture, value, re.DOTALL)) else value for value in values]
 
 
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _read_plain_word(node: Node) -> str | None:
+    """Return the value of a word that no expansion changes, or None if it may need one."""
+    match = _PLAIN_WORD.fullmatch(grammar.node_source(node))
+    return None if match is None else "".join(match.groups(""))
+
+
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _split_parts(node: Node) -> tuple[tuple[str, Node | None], ...]:
+    """Return each literal text in ``node``, with its quote marks, and the expansion that follows it, if any."""
+    escapable, data = _ESCAPABLE_CHARACTERS.get(node.type), node.text or b""
+    offset, end = (data.index(b'"') + 1, len(data) - 1) if node.type == "string" else (0, len(data))
+    parts = []
+    for child in [*(part for part in node.named_children if not part.type.endswith("_content")), None]:
+        text = grammar.decode_source(data[offset : child.start_byte - node.start_byte if child else end])
+        text += grammar.leading_whitespace(child) if child else ""
+        if escapable:
+            text = re.sub(rf"\\(?:\n|([{escapable}]))", lambda part: part[1] or "", text).translate(_MARK_QUOTED_TABLE)
+        parts.append((text, child))
+        offset = child.end_byte - node.start_byte if child else offset
+    return tuple(parts)
+
+
 def _expand_braces(text: str) -> Iterator[str]:
-    match = _BRACE_EXPANSION_PATTERN.search(text)
+    match = _BRACE_EXPANSION_PATTERN.search(text) if "{" in text else None
     if match is None:
         yield text
         return

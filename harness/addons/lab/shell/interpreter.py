@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import contextmanager
 from copy import copy
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from tree_sitter import Node
@@ -181,12 +181,32 @@ def _child_by_field(node: Node, name: str) -> Node:
     return child
 
 
-def _child_nodes(node: Node) -> list[Node]:
-    return [child for child in node.named_children if child.type != "comment"]
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _child_nodes(node: Node) -> tuple[Node, ...]:
+    return tuple(child for child in node.named_children if child.type != "comment")
 
 
-def _redirect_nodes(node: Node) -> list[Node]:
-    return [child for child in node.children if child.type.endswith("_redirect")]
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _redirect_nodes(node: Node) -> tuple[Node, ...]:
+    return tuple(child for child in node.children if child.type.endswith("_redirect"))
+
+
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _split_command(node: Node) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
+    """Return the words and the variable assignments of a command."""
+    words = (_child_by_field(node, "name"), *node.children_by_field_name("argument"))
+    return words, tuple(child for child in node.named_children if child.type == "variable_assignment")
+
+
+@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+def _find_handler(node: Node) -> str:
+    """Return the name of the method that runs the statement ``node``. Raise :class:`Unknown` if there is none."""
+    text, name = grammar.node_source(node), f"_{_HANDLER_ALIASES.get(node.type, node.type)}"
+    if grammar.has_syntax_error(node):
+        raise Unknown(f"{text[:80]}: syntax error")
+    if not hasattr(Shell, name) or (node.next_sibling and node.next_sibling.type == "&"):
+        raise Unknown(f"{text[:80]}: not supported by the built-in shell")
+    return name
 
 
 def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
@@ -256,7 +276,8 @@ class Shell:
             self.last_exit_code = ended.code
         code, trap, self.traps = self.last_exit_code, self.traps.get("EXIT"), {}
         try:
-            await self.include(trap or "", streams)
+            if trap:
+                await self.include(trap, streams)
         except Ended as ended:
             return ended.code
         return code
@@ -293,6 +314,8 @@ class Shell:
             return {str(index): value for index, value in enumerate(self.parameters)}
         if name.isdigit():
             return dict(zip("0", [self.name, *self.parameters][int(name) :], strict=False))
+        if name in self.variables and name not in ("PWD", "BASH_SOURCE", "LINENO"):
+            return self.arrays.get(name) or {"0": self.variables[name]}
         frame = self.frames[0] if self.frames else None
         special = {"#": len(self.parameters), "?": self.last_exit_code, "$": 1, "-": "", "PWD": self.files.cwd}
         special |= {"BASH_SOURCE": frame.file or self.name, "LINENO": frame.line} if frame else {}
@@ -341,7 +364,8 @@ class Shell:
 
     async def _substitute_command(self, streams: Streams, node: Node) -> str:
         """Return the output of ``$(...)``. For ``<(...)``, return the path of a file that contains the output."""
-        inner, output = replace(self.create_subshell(), options=self.options - {"e"}, captured=True), bytearray()
+        inner, output = self.create_subshell(), bytearray()
+        inner.options, inner.captured = self.options - {"e"}, True
         streams = replace(streams, out=self._buffer_writer(output))
         if node.children[0].type == ">(":
             return "/dev/stdout"
@@ -380,49 +404,47 @@ class Shell:
         passed down in ``redirects``.
         """
         (file, first), kind, text = self._origin, node.type, grammar.node_source(node)
-        redirects = [*_redirect_nodes(node) * (kind != "function_definition"), *redirects]
-        body = node.child_by_field_name("body")
-        if kind == "redirected_statement" and body is not None:
+        if kind != "function_definition":
+            redirects = (*_redirect_nodes(node), *redirects)
+        if kind == "redirected_statement" and (body := node.child_by_field_name("body")) is not None:
             return await self._statement(body, streams, redirects)
-        frame = Frame(file, first and first + node.start_point.row, node)
-        with self._override_attributes(frames=(frame, *self.frames)):
-            try:
-                self.watcher.spend(STEP_COST)
-                method = getattr(self, f"_{_HANDLER_ALIASES.get(kind, kind)}", None)
-                if grammar.has_syntax_error(node):
-                    raise Unknown(f"{text[:80]}: syntax error")
-                if method is None or (node.next_sibling and node.next_sibling.type == "&"):
-                    raise Unknown(f"{text[:80]}: not supported by the built-in shell")
-                if kind in ("list", "pipeline", "negated_command"):
-                    self.last_exit_code = await method(node, streams, redirects)
-                elif text == "exec":  # Ignore ``exec >>log``, because the redirected output is never read.
-                    if any(re.match(r"\d*<(?!>)", grammar.node_source(redirect)) for redirect in redirects):
-                        raise Unknown("exec with input redirection: not supported by the built-in shell")
-                    self.last_exit_code = 0
-                else:
-                    self.last_exit_code = await self._run_with_redirects(partial(method, node), streams, redirects)
-                if (
-                    self.last_exit_code
-                    and not self.tested
-                    and (kind in _SIMPLE_STATEMENT_TYPES or text[:2] == "((")
-                    and text[0] != "!"
-                ):
-                    if "ERR" in self.traps:
-                        with self._override_attributes(tested=True, last_exit_code=self.last_exit_code):
-                            await self.include(self.traps["ERR"], streams)
-                    if "e" in self.options:
-                        raise Ended(self.last_exit_code)
-            except Unset as unset:
-                streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
-                self.last_exit_code = self.watcher.fail(self, Ended(1))
-            except (ArithmeticError, re.error, KeyError, RecursionError):
-                self.last_exit_code = self.watcher.fail(
-                    self, Unknown(f"{text[:80]}: not supported by the built-in shell")
-                )
-            except (Ended, Unknown) as error:
-                if isinstance(error, Returned | LoopControl):
-                    raise
-                self.last_exit_code = self.watcher.fail(self, error)
+        frame, outer_frames = Frame(file, first and first + node.start_point.row, node), self.frames
+        self.frames = (frame, *outer_frames)
+        try:
+            self.watcher.spend(STEP_COST)
+            method = getattr(self, _find_handler(node))
+            if kind in ("list", "pipeline", "negated_command"):
+                self.last_exit_code = await method(node, streams, redirects)
+            elif text == "exec":  # Ignore ``exec >>log``, because the redirected output is never read.
+                if any(re.match(r"\d*<(?!>)", grammar.node_source(redirect)) for redirect in redirects):
+                    raise Unknown("exec with input redirection: not supported by the built-in shell")
+                self.last_exit_code = 0
+            elif redirects:
+                self.last_exit_code = await self._run_with_redirects(partial(method, node), streams, redirects)
+            else:
+                self.last_exit_code = await method(node, streams)
+            if (
+                self.last_exit_code
+                and not self.tested
+                and (kind in _SIMPLE_STATEMENT_TYPES or text[:2] == "((")
+                and text[0] != "!"
+            ):
+                if "ERR" in self.traps:
+                    with self._override_attributes(tested=True, last_exit_code=self.last_exit_code):
+                        await self.include(self.traps["ERR"], streams)
+                if "e" in self.options:
+                    raise Ended(self.last_exit_code)
+        except Unset as unset:
+            streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
+            self.last_exit_code = self.watcher.fail(self, Ended(1))
+        except (ArithmeticError, re.error, KeyError, RecursionError):
+            self.last_exit_code = self.watcher.fail(self, Unknown(f"{text[:80]}: not supported by the built-in shell"))
+        except (Ended, Unknown) as error:
+            if isinstance(error, Returned | LoopControl):
+                raise
+            self.last_exit_code = self.watcher.fail(self, error)
+        finally:
+            self.frames = outer_frames
         return self.last_exit_code
 
     async def _nothing(self, _node: Node, _streams: Streams) -> int:
@@ -704,10 +726,8 @@ class Shell:
     # -- commands -----------------------------------------------------------------------------------------------
 
     async def _command(self, node: Node, streams: Streams) -> int:
-        argv = await self._create_expander(streams).expand_fields(
-            [_child_by_field(node, "name"), *node.children_by_field_name("argument")]
-        )
-        assignments = [child for child in node.named_children if child.type == "variable_assignment"]
+        words, assignments = _split_command(node)
+        argv = await self._create_expander(streams).expand_fields(words)
         if not assignments:
             return await self.call(argv, streams) if argv else 0
         with self._variable_scope(), self._override_attributes(unexported_variables=self.unexported_variables):
