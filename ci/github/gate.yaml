@@ -19,6 +19,11 @@ jobs:
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # Each job runs a fixed share of the cases. A change passes if all jobs pass. Add shards for faster results.
+    strategy:
+      fail-fast: false
+      matrix: {shard: [1, 2, 3, 4]}
+    env: {SHARD: "${{ matrix.shard }}/${{ strategy.job-total }}"}
     steps:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0}
@@ -29,8 +34,10 @@ jobs:
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
-      # The budget is for the whole job. Each changed procedure needs up to 8 minutes on two cores for --at-least.
-      - run: ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --time-budget 24m --at-least first-round --sandbox -o github
+      # The budget is for the whole job. Each changed Python procedure needs up to 2 minutes of it for --at-least.
+      - run: >-
+          ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --shard "$SHARD" --time-budget 12m --at-least first-round
+          --sandbox -o github
       - if: always()
         uses: actions/upload-artifact@v7
-        with: {name: gate, path: gate-report}
+        with: {name: "gate-${{ matrix.shard }}", path: gate-report}

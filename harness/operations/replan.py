@@ -121,7 +121,7 @@ def require_rehearsal(
 
 def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
     """Return advice on how to repeat a rehearsal that was insufficient, naming the limiting options to omit."""
-    limits = ["--time-budget", "--runs"] * bool(rehearsal_receipt.incomplete_reason) + ["--faults"] * bool(
-        rehearsal_receipt.omitted_faults
-    )
+    limits = ["--time-budget", "--runs"] if rehearsal_receipt.incomplete_reason else []
+    if not set(rehearsal_receipt.required_faults) <= set(rehearsal_receipt.faults):
+        limits.append("--faults")
     return receipt.REHEARSE_AGAIN + (f", and without {' or '.join(limits)}" if limits else "")

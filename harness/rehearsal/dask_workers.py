@@ -8,10 +8,13 @@ from contextlib import contextmanager
 
 import harness
 from harness.errors import BadInput
+from harness.rehearsal.worker_pool import BoundedExecutor
 from harness.util import extras
 
 CONNECT_TIMEOUT = 10.0
 """The timeout in seconds for connecting to the scheduler."""
+_BATCHES_PER_THREAD = 3
+"""The number of batches that are queued for each worker thread. Results are read in order, so one would idle it."""
 
 
 @contextmanager
@@ -39,7 +42,7 @@ def connect_workers(address: str) -> Iterator[Executor]:
             worker, version = next(iter(mismatched.items()), ("", "the scheduler has no workers"))
             why = f"{worker}: {version}".removeprefix(": ")
             raise BadInput(f"the Dask workers at {address} must run ovnswap {harness.__version__}", why=why)
-        yield client.get_executor(pure=False)
+        yield BoundedExecutor(client.get_executor(pure=False), _BATCHES_PER_THREAD * sum(client.nthreads().values()))
 
 
 def _version() -> str:

@@ -33,6 +33,15 @@ LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
 COVERAGE_LEVELS = (LESS, FIRST_ROUND, ALL)
 COVERAGE_DESCRIPTIONS = {FIRST_ROUND: "each fault type at each step", ALL: "all runs"}
 
+_FAULTS_OF_0_1 = (
+    *("crash", "stop", "restart", "node-loss", "partition", "one-way", "nb-only", "sb-only", "bridge", "delay", "loss"),
+    *("reorder", "pause", "slow-start", "says-ready", "says-unready", "wipe", "stale-disk", "lost-fsync", "disk-full"),
+    *("slow-disk", "operator-dies", "operator-pauses", "lost-answer", "lost-exec", "stale-view", "second-operator"),
+    *("other-operator", "auto-kick", "reset", "helm", "reinstall"),
+)
+_FAULTS_SINCE_0_2 = ("template", "foreign-pause", "foreign-resume", "lost-lock", "slow-answers", "clock")
+"""The default faults of the releases whose receipts do not list them. Do not extend these lists."""
+
 
 def coverage_extent(tested_count: int, fault_step_combinations: int, stopped: str) -> str:
     """Return how complete a rehearsal was, as one of :data:`COVERAGE_LEVELS`.
@@ -64,18 +73,26 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
+    @property
+    def required_faults(self) -> tuple[str, ...]:
+        """Return the default fault types of the release that wrote the receipt."""
+        recorded = self.fields.get("defaultFaults")
+        if not isinstance(recorded, list):
+            recorded = [*_FAULTS_OF_0_1, *(_FAULTS_SINCE_0_2 if self.fields.get("ovnswap") != "0.1.0" else ())]
+        return tuple(name for name in FAULTS if name in recorded)
+
     def insufficiency_reason(self, min_coverage: str = ALL, *, every_fault: bool = False) -> str:
         """Return why this receipt is not sufficient, or "" if the rehearsal passed with the required coverage.
 
         ``min_coverage`` is the minimum coverage, one of :data:`COVERAGE_LEVELS`. With ``every_fault``, the rehearsal
-        must also have selected all fault types.
+        must also have selected all fault types that its release had.
         """
         if self.verdict != "passed":
             return "the rehearsal did not pass"
         if COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(min_coverage):
             return f"the rehearsal did not cover {COVERAGE_DESCRIPTIONS[min_coverage]} ({self.incomplete_reason})"
-        if every_fault and self.omitted_faults:
-            return f"--at-least {min_coverage} requires all {len(FAULTS)} fault types"
+        if every_fault and not set(self.required_faults) <= set(self.faults):
+            return f"--at-least {min_coverage} requires all {len(self.required_faults)} fault types"
         return ""
 
 
@@ -118,6 +135,7 @@ def build_receipt(
         "lab": lab_data(case.spec),
         "seed": case.seed,
         "faults": list(faults),
+        "defaultFaults": list(FAULTS),
         "faultPlans": pairs + " pairs" if pairs else "single faults",
         "schedules": schedules,
         "again": determinism_data(determinism),
@@ -268,6 +286,9 @@ def omitted_faults_warning(receipt: Receipt) -> str:
     """Return a warning that the rehearsal in ``receipt`` omitted some fault types, or "" if it omitted none."""
     if not receipt.omitted_faults:
         return ""
+    if set(receipt.required_faults) <= set(receipt.faults):
+        problem = f"the receipt predates the fault types {', '.join(receipt.omitted_faults)}"
+        return f"{problem} (the plan was not tested against them) -> rehearse it again with this release"
     problem = f"the receipt omits {len(receipt.omitted_faults)} of {len(FAULTS)} fault types"
     return f"{problem} (the plan was not tested against them) -> rehearse it without --faults"
 

@@ -21,7 +21,7 @@ from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
-from harness.errors import BadInput, Interrupted, NothingToDo
+from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, _find_method
 from harness.invariants import Violation
 from harness.procedures import mutations
@@ -304,7 +304,14 @@ class RehearsalRun:
         if is_rerun and is_guarded(self._request.procedure) and self._request.verb in MEMBERSHIP_VERBS:
             view = add_file_damage(self._lab, view)  # A fault may have damaged a file, and `apply` would detect that.
         # A real rerun finds the address of a deleted Node in the run record.
-        plan = build_plan(replace(self._request, node_address=self._injector.deleted_address), view, self._lab.files)
+        request = replace(self._request, node_address=self._injector.deleted_address)
+        try:
+            plan = build_plan(request, view, self._lab.files)
+        except Refused as error:
+            if not self._outcomes:
+                raise
+            # The run has left the cluster in this state. That is a result of the run, and must not end the rehearsal.
+            raise BadInput(error.seen, why=error.why, todo=error.todo) from error
         return mutations.apply_mutation(plan, self._case.mutation, view) if self._case.mutation else plan
 
     def _record_outcome(self, outcome: str, reason: str, action_count: int = 0) -> None:

@@ -64,6 +64,19 @@ class WorkerKilled(OvnswapError):
     """A local worker process was killed, and its work was lost."""
 
 
+class BoundedExecutor(Executor):
+    """An external executor to which at most ``queue_depth`` items are submitted in advance.
+
+    A caller that divides a time budget among groups of cases needs this, because it cannot cancel queued work.
+    """
+
+    def __init__(self, executor: Executor, queue_depth: int) -> None:
+        self._executor, self.queue_depth = executor, queue_depth
+
+    def submit(self, function: Callable[..., B], /, *arguments: Any, **keywords: Any) -> Future[B]:
+        return self._executor.submit(function, *arguments, **keywords)
+
+
 def run(
     cases: Iterable[Case],
     jobs: int = 1,
@@ -153,9 +166,9 @@ def campaign(
     """
     cases = takewhile(lambda _: time.monotonic() < until, cases)
     if executor is not None:
-        yield from _submit_in_order(
-            function, cases, executor, EXTERNAL_QUEUE_DEPTH, should_stop, [] if worker_errors is None else worker_errors
-        )
+        depth = executor.queue_depth if isinstance(executor, BoundedExecutor) else EXTERNAL_QUEUE_DEPTH
+        errors = [] if worker_errors is None else worker_errors
+        yield from _submit_in_order(function, cases, executor, depth, should_stop, errors)
     elif jobs > 1 or use_processes:
         with _ProcessPool(jobs, goes_on=continue_after_error) as processes:
             yield from _submit_in_order(function, cases, processes, jobs * max_pending, should_stop, None)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.addons.gate.cluster_matrix import ClusterVariant
-from harness.addons.gate.stages import StageCase
+from harness.addons.gate.stages import Combination, StageCase
 from harness.rehearsal.case import Position
 
 
@@ -16,11 +16,10 @@ def split_first_round(cases: Iterable[StageCase]) -> tuple[list[StageCase], list
     on the same cluster share the simulation up to their fault. Step numbers differ between clusters, so a node fault
     is taken from a cluster on which the step lowers the fault tolerance, if there is one.
     """
-    first_round: dict[tuple[int, int, str], StageCase] = {}
+    first_round: dict[Combination, StageCase] = {}
     others: list[StageCase] = []
     for stage_case in cases:
-        (hit,) = stage_case.case.hits
-        combination = stage_case.variant.members, hit.step, hit.trouble
+        combination = stage_case.combination
         chosen = first_round.setdefault(combination, stage_case)
         if _rank_case(stage_case) > _rank_case(chosen):
             first_round[combination] = stage_case

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from concurrent.futures import Executor
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -19,12 +20,14 @@ from harness.addons.gate._baseline import (
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
 from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._first_round import split_first_round
+from harness.addons.gate._schedule import CaseSchedule
+from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate._step_locations import add_step_locations
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
 from harness.addons.gate.result import (
+    FAULT_FREE_STAGES,
     MAX_DETAILED_FAILURES,
     FailureMode,
     GateResult,
@@ -36,7 +39,7 @@ from harness.addons.gate.result import (
     is_failed_run,
 )
 from harness.addons.gate.runbook_names import RunbookNames
-from harness.addons.gate.stages import GateStage, StageCase
+from harness.addons.gate.stages import Combination, GateStage, StageCase
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
@@ -48,13 +51,14 @@ from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
+from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal._waiver import find_waived_steps
 from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
-from harness.rehearsal.receipt import ALL, INTERRUPTED
+from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import fault_step_combinations
+from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
 from harness.util.tagged_text import find_tag
 
@@ -74,6 +78,8 @@ class GateSettings:
         max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
         should_stop: A callback that returns true when the gate should stop.
         min_coverage: The coverage level that is required to pass (``--at-least``). Its cases run first.
+        selection: The fault types and the share of the cases to run.
+        pool: An executor, such as Dask's, that runs the cases instead of ``jobs`` local processes.
     """
 
     budget: float | None = 60.0
@@ -87,6 +93,8 @@ class GateSettings:
     clock: Callable[[], float] = time.monotonic
     should_stop: Callable[[], bool] = lambda: False
     min_coverage: str | None = None
+    selection: CaseSelection = ALL_CASES
+    pool: Executor | None = None
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
@@ -125,12 +133,13 @@ def _gate_plan(
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
     changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
-    stages = all_stages.build_plan_stages(subject, applicable, settings.corpus, settings.profiles, changed_steps)
+    stages = all_stages.build_plan_stages(
+        subject, applicable, settings.corpus, settings.profiles, changed_steps, settings.selection
+    )
     runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb))
     if subject.verb != PlanVerb.RECOVER:
-        runs.run_cases(
-            partial(worker_pool.run, jobs=settings.jobs, should_stop=partial(settings.is_expired, started_at))
-        )
+        should_stop, pool = partial(settings.is_expired, started_at), settings.pool
+        runs.run_cases(partial(worker_pool.run, jobs=settings.jobs, should_stop=should_stop, executor=pool))
         runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
     if baseline is not None:
@@ -229,14 +238,16 @@ class StageRunner:
     ) -> None:
         self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
         self._find_exemption = find_exemption
-        self._is_complete: dict[str, bool] = {}
+        self._schedule = CaseSchedule(stages, settings.selection, settings.min_coverage, self._measure_used_budget)
         self._pending: deque[StageCase] = deque()
-        self._cells: dict[int, int] = {}
-        """The number of (fault kind, step) combinations for each cluster size, or 0 if it is not known yet."""
+        self._lost: list[StageCase] = []
+        """The cases that were started, but have no result."""
+        self._covered: set[Combination] = set()
+        """The combinations in which a fault has had an effect."""
+        self._failed_count = 0
         self._runs: list[StageRun] = []
         self._exemptions: dict[tuple[str, Case], str] = {}
         """The reason for each exempt run, by its stage and case."""
-        self._started_count = 0
         self._unrepeatable_count = 0
         self._stop_reason = ""
 
@@ -253,26 +264,56 @@ class StageRunner:
         """Execute all test cases with the function ``run``, and collect the results.
 
         ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
+        A run that fails without a fault decides the verdict, so no further results are collected after it.
         """
-        failed = 0
-        for summary in run(self._cases()):
+        for phase in self._schedule.generate_phases(self._covered):
+            summaries = iter(run(map(self._submit, phase)))
+            is_decided = any(map(self._add_result, summaries))
+            if isinstance(summaries, Generator):
+                summaries.close()  # Stop the workers.
+            self._lost += self._pending
+            self._pending.clear()
+            if is_decided:
+                return
+            if self._lost:
+                break
+        if not all(self._is_complete(stage) for stage in self._stages):
+            self._stop_reason = self._describe_limit()
+
+    def _submit(self, stage_case: StageCase) -> Case:
+        self._pending.append(stage_case)
+        return stage_case.case
+
+    def _add_result(self, summary: RunSummary) -> bool:
+        """Record ``summary``, and return whether it is a failure of a fault-free run on a healthy cluster."""
+        stage_case = self._pending.popleft()
+        while stage_case.case != summary.case:
+            self._lost.append(stage_case)
             stage_case = self._pending.popleft()
-            while stage_case.case != summary.case:  # Skip the cases whose runs were aborted and have no result.
-                stage_case = self._pending.popleft()
-            stage_run = stage_case.stage, stage_case.variant, summary
-            try:
-                self._decide_exemption(stage_run)
-            except Halted:  # Without its control run, the run is neither a failure nor exempt.
-                self._pending.appendleft(stage_case)
-                continue
-            self._runs.append(stage_run)
-            self._count_combinations(stage_case)
-            failed += is_failed_run(summary, stage_case.variant) and not self._get_exemption(stage_run)
-            self._report_progress(stage_case.stage, len(self._runs), failed)
-        if self._pending or len(self._is_complete) < len(self._stages) or not all(self._is_complete.values()):
-            budget, runs = self._settings.budget, self._settings.runs
-            spent = budget is not None and (runs is None or self._settings.is_expired(self._started_at))
-            self._stop_reason = f"the time budget of {budget:g} s ran out" if spent else f"--runs {runs} was reached"
+        stage_run = stage_case.stage, stage_case.variant, summary
+        try:
+            self._decide_exemption(stage_run)
+        except Halted:  # Without its control run, the run is neither a failure nor exempt.
+            self._lost.append(stage_case)
+            return False
+        self._runs.append(stage_run)
+        if stage_case.stage == "faults" and summary.verdict is not Verdict.VOID:
+            self._covered.add(stage_case.combination)
+        has_failed = is_failed_run(summary, stage_case.variant) and not self._get_exemption(stage_run)
+        self._failed_count += has_failed
+        self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
+        return stage_case.stage in FAULT_FREE_STAGES and (has_failed or has_unaccepted_stall(summary))
+
+    def _is_complete(self, stage: GateStage) -> bool:
+        return self._schedule.is_complete(stage.name) and all(lost.stage != stage.name for lost in self._lost)
+
+    def _describe_limit(self) -> str:
+        budget, runs = self._settings.budget, self._settings.runs
+        if self._lost and not self._settings.is_expired(self._started_at):
+            return f"{count_noun(len(self._lost), 'run')} had no result, because a worker was lost"
+        if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
+            return f"the time budget of {budget:g} s ran out"
+        return f"--runs {runs} was reached"
 
     def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
         """Repeat the run that represents each failure with the function ``run``, and keep the new result.
@@ -295,11 +336,6 @@ class StageRunner:
                         self._decide_exemption((stage, variant, fresh))
                         self._runs[index] = stage, variant, fresh
 
-    def _count_combinations(self, stage_case: StageCase) -> None:
-        if not stage_case.variant.known_failure:
-            members = stage_case.variant.members
-            self._cells[members] = max(stage_case.fault_step_combinations, self._cells.get(members, 0))
-
     def _decide_exemption(self, run: StageRun) -> None:
         stage, _, summary = run
         if summary.has_failed and summary.case.hits:
@@ -310,58 +346,20 @@ class StageRunner:
         stage, _, summary = run
         return self._exemptions.get((stage, summary.case), "") if summary.has_failed else ""
 
-    def _cases(self) -> Iterator[Case]:
-        """Yield the cases of each stage in order, until the stage has used its share of the budget.
-
-        Unused budget carries over to the next stage. If a coverage level is required, the first round of single faults
-        directly follows the first stage, and may use the whole budget. The shares then apply to what remains.
-        """
-        required_level = self._settings.min_coverage
-        generators: dict[str, Callable[[], Iterable[StageCase]]] = {stage.name: stage.cases for stage in self._stages}
-        share, reserved = 0.0, 0.0
-        for stage in self._stages:
-            share += stage.budget_share
-            limit = 1.0 if required_level == ALL else reserved + (1.0 - reserved) * share
-            self._is_complete[stage.name] = False
-            self._is_complete[stage.name] = yield from self._take(generators[stage.name](), limit)
-            if required_level and stage is self._stages[0] and "faults" in generators:
-                first_round, others = split_first_round(generators["faults"]())
-                for stage_case in first_round:  # The budget may end before a cluster size has had any run.
-                    self._count_combinations(stage_case)
-                is_covered = yield from self._take(first_round, 1.0)
-                if not is_covered:
-                    return
-                generators["faults"], reserved = others.copy, self._measure_used_budget()
-
-    def _take(self, cases: Iterable[StageCase], limit: float) -> Generator[Case, None, bool]:
-        """Yield ``cases`` until the fraction ``limit`` of the budget is used, and return whether all were yielded.
-
-        The first case is always yielded.
-        """
-        runs = self._settings.runs
-        for number, stage_case in enumerate(cases):
-            enough = runs is not None and self._started_count >= runs * limit
-            if number and (enough or self._settings.is_expired(self._started_at, limit)):
-                return False
-            self._pending.append(stage_case)
-            self._started_count += 1
-            yield stage_case.case
-        return True
-
-    def _measure_used_budget(self) -> float:
+    def _measure_used_budget(self, started_runs: int) -> float:
         """Return the used fraction of the time budget or of the run limit, whichever is larger."""
+        if self._settings.should_stop():
+            return 1.0
         budget, runs = self._settings.budget, self._settings.runs
         used_time = (self._settings.clock() - self._started_at) / budget if budget else 0.0
-        return min(1.0, max(used_time, self._started_count / runs if runs else 0.0))
+        return max(used_time, started_runs / runs if runs else 0.0)
 
     def _summarize_stage(self, stage: GateStage) -> StageResult:
         runs = [run for run in self._runs if run[0] == stage.name]
         exempt = sum(bool(self._get_exemption(run)) for run in runs)
         failed = sum(is_failed_run(summary, variant) for _, variant, summary in runs) - exempt
         void = sum(summary.verdict is Verdict.VOID for _, _, summary in runs)
-        is_complete = self._is_complete.get(stage.name, False) and all(
-            pending.stage != stage.name for pending in self._pending
-        )
+        is_complete = self._is_complete(stage)
         cpu = sum(summary.cpu for _, _, summary in runs)
         return StageResult(stage.name, stage.words, len(runs), failed, void, is_complete, cpu, exempt)
 
@@ -377,12 +375,8 @@ class StageRunner:
     def result(self, subject: Subject, digest: str) -> GateResult:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
         runs, counted = self._runs, self.counted_runs
-        tried = {
-            (shape.members, cell)
-            for name, shape, run_summary in runs
-            if name == "faults"
-            for cell in fault_step_combinations([run_summary.case])
-        }
+        counts = self._schedule.combination_counts.values()
+        combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
         return GateResult(
             subject=subject,
             digest=digest,
@@ -402,7 +396,8 @@ class StageRunner:
             long_stall_case=longest[1].case if (longest := find_long_stall(runs)) else None,
             min_coverage=self._settings.min_coverage,
             unrepeatable_runs=self._unrepeatable_count,
-            coverage=(len(tried), sum(self._cells.values()) if all(self._cells.values()) else 0),
+            coverage=(len(self._covered), combinations),
+            selection=self._settings.selection,
         )
 
 

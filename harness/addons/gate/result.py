@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
+from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -17,7 +18,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.case import Case
-from harness.rehearsal.receipt import COVERAGE_LEVELS, coverage_extent, is_interrupted
+from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
@@ -26,6 +27,7 @@ from harness.util.phrases import count_noun
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "nothing"
 """The verdicts. ``INCONCLUSIVE`` means that too little was tested, and is displayed as "inconclusive"."""
+FAULT_FREE_STAGES = ("calm", "schedules")
 FAULT_STAGES = ("faults", "pairs")
 """The names of the groups of test cases (stages) that inject one fault and two faults per run."""
 MAX_DETAILED_FAILURES = 5
@@ -157,7 +159,7 @@ class GateResult:
     min_coverage: str | None = None
     """The minimum coverage level required to pass."""
     coverage: tuple[int, int] = (0, 0)
-    """The numbers of tested and of possible (fault kind, step) combinations."""
+    """The numbers of tested and of possible (fault kind, step) combinations. A fault without effect does not count."""
     way: str = ""
     """The execution method of a script or runbook (built-in interpreter or sandbox), or "" for a plan."""
     is_idle: bool = False
@@ -187,6 +189,13 @@ class GateResult:
     approval: str = ""
     """The location and the reason of the approval that was applied, or ""."""
     approved_regressions: tuple[str, ...] = ()
+    selection: CaseSelection = ALL_CASES
+    """The fault types and the shard to which the runs were limited."""
+
+    @property
+    def is_sample(self) -> bool:
+        """Whether the gate passed without testing every fault type at every step."""
+        return self.verdict == PASSED and (self.coverage_level == LESS or self.selection != ALL_CASES)
 
     @property
     def has_unaccepted_waiver(self) -> bool:
@@ -275,9 +284,13 @@ class GateResult:
         advice = f" ({self.incomplete_reason}; raise the limit)" if self.incomplete_reason else ""
         if not effective.get("calm"):
             return f"no fault-free run was completed{advice}"
+        if not any(stage.total_runs for stage in self.stages if stage.name in FAULT_STAGES):
+            if self.selection.faults and not advice:
+                return "none of the fault types in --faults applies, because a script gets node faults and failed-call"
+            return f"no run with a fault was completed{advice}"
         if not any(effective.get(name) for name in FAULT_STAGES):
             return f"no injected fault had any effect{advice}"
-        if self.exempt_runs >= sum(count for name, count in effective.items() if name not in ("calm", "schedules")):
+        if self.exempt_runs >= sum(count for name, count in effective.items() if name not in FAULT_FREE_STAGES):
             return f"every run with a fault is exempt{advice}"
         if self.baseline_name and not self.compared_runs:
             return f"the baseline ran none of the same cases{advice}"

@@ -56,11 +56,7 @@ from harness.util.quoting import clean
 from harness.util.signals import stop_on_signals
 from harness.util.tagged_text import has_tag, tag
 
-FAULTS = tuple(
-    name
-    for name, fault in fault_catalogue.FAULTS.items()
-    if fault.hands is None and name not in ("wipe", "stale-disk", "lost-fsync")
-)
+FAULTS = tuple(name for name, fault in fault_catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
 
 NO_PROGRAM = re.compile(

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import chain, cycle, islice, takewhile
+from itertools import chain, cycle, islice
 from math import inf
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from harness.addons.gate._baseline import (
     merge_step_changes,
 )
 from harness.addons.gate._exposure import find_exposures
+from harness.addons.gate._fault_order import describe_script_sites, order_faults
 from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
@@ -240,8 +241,6 @@ class _ScriptRunner:
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._counted_runs: list[StageRun] = []
-        self._has_failed = False
-        """Whether a fault-free run has failed. No further cases are started after that."""
 
     def generate_fault_cases(
         self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
@@ -261,10 +260,14 @@ class _ScriptRunner:
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
-        hits, count = as_is.enumerate_script_faults(largest, changes, None, at_lowest), as_is.count_first_round(changes)
-        hits[:count] = sorted(hits[:count], key=lambda hit: hit.step not in changed)
-        first = fault_free_cases[0]
-        for hit in hits:
+        hits = [
+            *filter(self._settings.selection.includes, as_is.enumerate_script_faults(largest, changes, None, at_lowest))
+        ]
+        count, first = len({(hit.step, hit.trouble) for hit in hits}), fault_free_cases[0]
+        ordered = order_faults(describe_script_sites(hits, at_lowest), changed)
+        # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
+        opening = [hit for hit in hits[:2] if not hit.step and hit.trouble == "node-loss"]
+        for hit in dict.fromkeys([*opening, *ordered]):
             for stage_case in map(next, turns):
                 variant, case = stage_case.variant, stage_case.case
                 if not hit.node:
@@ -278,7 +281,7 @@ class _ScriptRunner:
                 else:
                     node = case.spec.node_names()[first.case.spec.node_names().index(hit.node) % variant.members]
                     case = replace(case, hits=(PlannedFault(hit.step, Position.DURING, hit.trouble, node),))
-                yield StageCase("faults", variant, case, count, hit.step in changed)
+                yield StageCase("faults", variant, case, count, hit.step in changed, hit in opening)
 
     def compare_with(
         self, baseline: Subject, run_baseline: BaselineRunner, result: GateResult, difference: StepChanges
@@ -358,7 +361,6 @@ class _ScriptRunner:
             failures=tuple(
                 map(self._with_cause, _name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
             ),
-            incomplete_reason="" if self._has_failed and not self._settings.should_stop() else result.incomplete_reason,
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others
@@ -369,16 +371,19 @@ class _ScriptRunner:
         return summarize_script_run(case, self._script.run(case, self._settings.should_stop))
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
-        settings, first = self._settings, (next(cases), self.first)
-        until = self._started_at + (settings.budget or inf)
-        rest = takewhile(lambda _: not self._has_failed, cases)
-        for case, result in chain(
-            [first], campaign(self._script.run, rest, settings.jobs, settings.should_stop, until)
+        settings, until = self._settings, self._started_at + (self._settings.budget or inf)
+        if not self._results:
+            case = next(cases)
+            if not self.first.stopped:
+                self._results[case] = self.first
+                yield summarize_script_run(case, self.first)
+        pool = settings.pool
+        for case, result in campaign(
+            self._script.run, cases, settings.jobs, settings.should_stop, until, executor=pool
         ):
             if result is not None and not result.stopped:
-                self._results[case], summary = result, summarize_script_run(case, result)
-                self._has_failed |= not case.hits and bool(summary.reasons)
-                yield summary
+                self._results[case] = result
+                yield summarize_script_run(case, result)
 
     def _with_cause(self, failure: FailureMode) -> FailureMode:
         case = failure.shortest_run.case

@@ -5,13 +5,15 @@ Each stage takes cases from the test clusters in turn, so that it samples them e
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from itertools import chain, islice
 from types import MappingProxyType
 
+from harness.addons.gate._fault_order import Priority, describe_plan_sites, order_faults
+from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant, old_files_variants
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
 from harness.addons.gate.subject import Subject
@@ -25,11 +27,10 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.search import fault_plans, single_faults
-from harness.rehearsal.statistics import fault_step_combinations
 
 READING_SECONDS = 15.0
 """The time that a careful operator takes to read each command's output, in simulated seconds."""
-UNSURVIVABLE_FAULTS = ("wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall")
+UNSURVIVABLE_FAULTS = tuple(name for name, fault in fault_catalogue.FAULTS.items() if fault.needs_operator)
 """Faults that the gate skips, because no procedure survives them without manual intervention."""
 PCT_DEPTH = 3
 """The depth for probabilistic concurrency testing (PCT), which every third randomized run uses.
@@ -40,6 +41,11 @@ SEEDS_PER_CLUSTER = 40
 """The number of runs with random delays and event ordering for each cluster."""
 _OLD_FILES_INDEX = 2
 """The position of the cluster whose new node has old files. It is early, so that a small budget reaches it."""
+_CASES_PER_TURN = 8
+"""The number of single faults that each cluster gets in turn. They share the simulation up to their faults."""
+
+Combination = tuple[int, int, str]
+"""The unit of coverage: a cluster size, a step and a fault type."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +53,8 @@ class StageCase:
     """A test case with its gate stage and cluster.
 
     ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
-    ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline.
+    ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline. ``is_opening`` is
+    true if the case runs directly after the first fault-free run.
     """
 
     stage: str
@@ -55,6 +62,13 @@ class StageCase:
     case: Case
     fault_step_combinations: int = 0
     is_at_changed_step: bool = False
+    is_opening: bool = False
+
+    @property
+    def combination(self) -> Combination:
+        """The combination that a case with a single fault covers."""
+        (hit,) = self.case.hits
+        return self.variant.members, hit.step, hit.trouble
 
 
 CaseGenerator = Callable[[], Iterator[StageCase]]
@@ -77,6 +91,7 @@ def build_plan_stages(
     entries: Sequence[CorpusEntry] = (),
     profiles: Sequence[Versions] = VERSION_PROFILES,
     changed_steps: _ChangedSteps = MappingProxyType({}),
+    selection: CaseSelection = ALL_CASES,
 ) -> tuple[GateStage, ...]:
     """Return all stages for a plan.
 
@@ -94,8 +109,8 @@ def build_plan_stages(
         partial(generate_baseline_cases, subject, variants),
         corpus,
         partial(generate_schedule_cases, subject, variants),
-        partial(generate_single_fault_cases, subject, variants, changed_steps),
-        partial(generate_fault_pair_cases, subject, variants),
+        partial(generate_single_fault_cases, subject, variants, changed_steps, selection),
+        partial(generate_fault_pair_cases, subject, variants, selection),
         entries,
     )
 
@@ -108,14 +123,14 @@ def build_stages(
     pairs: CaseGenerator,
     entries: Sequence[CorpusEntry],
 ) -> tuple[GateStage, ...]:
-    """Build the stages from their case generators, with the cheapest and most informative stages first."""
+    """Build the stages from their case generators, in the order in which reports list them."""
     corpus_description = "in scenarios of known failures" + ("" if entries else " (none loaded; use --corpus DIR)")
     return (
         GateStage("calm", 0.2, "without faults, with and without pauses between commands", fault_free_cases),
         GateStage("corpus", 0.1, corpus_description, corpus),
-        GateStage("schedules", 0.15, "without faults, with random delays and event orders", schedules),
-        GateStage("faults", 0.4, "with one fault", faults),
-        GateStage("pairs", 0.15, "with two faults", pairs),
+        GateStage("schedules", 0.1, "without faults, with random delays and event orders", schedules),
+        GateStage("faults", 0.5, "with one fault", faults),
+        GateStage("pairs", 0.1, "with two faults", pairs),
     )
 
 
@@ -132,43 +147,59 @@ def generate_schedule_cases(subject: Subject, variants: Sequence[ClusterVariant]
             yield StageCase("schedules", shape, replace(case, depth=PCT_DEPTH if seed % 3 == 0 else 0))
 
 
-def select_gate_faults() -> list[fault_catalogue.NamedFault]:
-    return [fault for name, fault in fault_catalogue.FAULTS.items() if name not in UNSURVIVABLE_FAULTS]
+def select_gate_faults(names: Sequence[str] = ()) -> list[fault_catalogue.NamedFault]:
+    """Return the faults called ``names``, or the gate's default faults if there are no names."""
+    names = names or [name for name in fault_catalogue.FAULTS if name not in UNSURVIVABLE_FAULTS]
+    return [fault_catalogue.get_fault(name) for name in names]
 
 
 def generate_single_fault_cases(
-    subject: Subject, variants: Sequence[ClusterVariant], changed_steps: _ChangedSteps = MappingProxyType({})
+    subject: Subject,
+    variants: Sequence[ClusterVariant],
+    changed_steps: _ChangedSteps = MappingProxyType({}),
+    selection: CaseSelection = ALL_CASES,
 ) -> Iterator[StageCase]:
-    """Yield every single-fault case on each cluster where the procedure passes without faults.
+    """Yield every selected single-fault case on each cluster where the procedure can start.
 
-    Each cluster starts with cases that inject each fault type once at each step, and among those with the
-    ``changed_steps``. Clusters of equal size start at different offsets in that list, so that together they cover
-    every (fault type, step) pair sooner.
+    The most revealing faults run on the first cluster. After that, the clusters take turns, and each postpones the
+    combinations that another cluster of its size has had.
     """
-    sizes, started = Counter(shape.members for shape in variants), Counter[int]()
+    covered: set[Combination] = set()
 
-    def cases_for(shape: ClusterVariant) -> list[StageCase]:
-        case, size = subject.case(shape), shape.members
-        changed = changed_steps.get(shape, ())
-        fault_cases = fault_plans.order_in_rounds(
-            single_faults.single_faults(case, _find_injection_points(case), select_gate_faults()), changed
-        )
-        count = len(fault_step_combinations(fault_cases))
-        changed_count = sum(fault_case.hits[0].step in changed for fault_case in fault_cases[:count])
-        ordered: list[Case] = []
-        for part in (fault_cases[:changed_count], fault_cases[changed_count:count]):
-            offset = len(part) * started[size] // sizes[size]
-            ordered += [*part[offset:], *part[:offset]]
-        started[size] += 1
+    @cache
+    def order_cases(variant: ClusterVariant) -> list[tuple[Priority, StageCase]]:
+        case, changed = subject.case(variant), changed_steps.get(variant, ())
+        points = _find_injection_points(case)
+        faults = single_faults.list_single_faults(points, select_gate_faults(selection.faults))
+        ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), changed, str(variant))
+        count = len({(fault.step, fault.trouble) for fault in ordered})
         return [
-            StageCase("faults", shape, fault_case, count, fault_case.hits[0].step in changed)
-            for fault_case in [*ordered, *fault_cases[count:]]
+            (priority, StageCase("faults", variant, replace(case, hits=(fault,)), count, fault.step in changed))
+            for fault, priority in ordered.items()
         ]
 
-    return round_robin(cases_for, variants)
+    def generate_remaining(variant: ClusterVariant) -> Iterator[StageCase]:
+        postponed = []
+        for priority, stage_case in order_cases(variant):
+            if variant == variants[0] and priority is not Priority.OTHER:
+                continue
+            if stage_case.combination in covered:
+                postponed.append(stage_case)
+            else:
+                covered.add(stage_case.combination)
+                yield stage_case
+        yield from postponed
+
+    for priority, stage_case in order_cases(variants[0]) if variants else ():
+        if priority is not Priority.OTHER:
+            covered.add(stage_case.combination)
+            yield replace(stage_case, is_opening=priority <= Priority.INTERRUPTION)
+    yield from round_robin(generate_remaining, variants, _CASES_PER_TURN)
 
 
-def generate_fault_pair_cases(subject: Subject, variants: Sequence[ClusterVariant]) -> Iterator[StageCase]:
+def generate_fault_pair_cases(
+    subject: Subject, variants: Sequence[ClusterVariant], selection: CaseSelection = ALL_CASES
+) -> Iterator[StageCase]:
     """Yield test cases with two faults each.
 
     There are too many combinations to try them all, so they are sampled with a covering array (combinatorial testing).
@@ -179,7 +210,7 @@ def generate_fault_pair_cases(subject: Subject, variants: Sequence[ClusterVarian
         if points := _find_injection_points(case):
             yield from (
                 StageCase("pairs", shape, pair_case)
-                for pair_case in fault_plans.covering_fault_pairs(case, points, select_gate_faults())
+                for pair_case in fault_plans.covering_fault_pairs(case, points, select_gate_faults(selection.faults))
             )
 
     return round_robin(cases_for, variants)
@@ -193,17 +224,17 @@ def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
 
 
 def round_robin(
-    generate_cases: Callable[[ClusterVariant], Iterable[StageCase]], variants: Sequence[ClusterVariant]
+    generate_cases: Callable[[ClusterVariant], Iterable[StageCase]], variants: Sequence[ClusterVariant], count: int = 1
 ) -> Iterator[StageCase]:
-    """Yield one test case from each cluster in ``variants`` in turn, until all are exhausted.
+    """Yield ``count`` test cases from each cluster in ``variants`` in turn, until all are exhausted.
 
     The function ``generate_cases`` generates a cluster's cases, and is not called until that cluster's first turn.
     """
     waiting = deque(chain.from_iterable(map(generate_cases, [shape])) for shape in variants)
     while waiting:
         remaining = waiting.popleft()
-        for stage_case in islice(remaining, 1):
-            yield stage_case
+        if turn := list(islice(remaining, count)):
+            yield from turn
             waiting.append(remaining)
 
 

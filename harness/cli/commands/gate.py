@@ -6,7 +6,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
@@ -20,6 +20,7 @@ from harness.addons.gate._approvals import APPROVALS_FILE, apply_approvals, pars
 from harness.addons.gate._baseline import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate._baseline_error import UnusableBaseline
 from harness.addons.gate._not_simulated import select_starting_releases
+from harness.addons.gate._selection import CaseSelection, Shard
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
@@ -85,6 +86,8 @@ from harness.errors import BadInput, ExitCode, parsing_file
 from harness.operations.settings import state_directory
 from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
+from harness.rehearsal.dask_workers import connect_workers
+from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.verdict import Verdict
 from harness.report import json_data as data
 from harness.report.page import render
@@ -95,6 +98,7 @@ from harness.util.tagged_text import has_tag
 DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "600s"
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 
+_SELECTION_OPTIONS = ("faults", "shard", "dask")
 _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
 
 
@@ -135,6 +139,9 @@ class GateOptions(OptionGroup):
     """The combinations of releases to test."""
     share_budget: bool = False
     accept_stall: bool = False
+    faults: str | None = None
+    shard: str | None = None
+    dask: str | None = None
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -209,6 +216,18 @@ class GateOptions(OptionGroup):
     metavar="N",
     help="Maximum number of runs with faults for each runbook, plan or procedure. The selection is deterministic.",
 )
+@click.option(
+    "--faults",
+    metavar="A,B",
+    help="Inject only these fault types, which `ovnswap rehearse --help` lists. "
+    "Default: all except those that no procedure survives.",
+)
+@click.option(
+    "--shard",
+    metavar="I/N",
+    help="Run share I of N fixed shares of the cases, and give the verdict for that share. Use it in a CI matrix.",
+)
+@click.option("--dask", metavar="ADDRESS", help="Distribute the runs on a Dask cluster, such as tcp://SCHEDULER:8786.")
 @click.option("--jobs", type=click.IntRange(1, 256), help="Number of worker processes. Default: one per CPU.")
 @click.option(
     "--replays",
@@ -298,8 +317,9 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     package.module:function. The function is imported from the current directory and runs without a sandbox.
 
     The gate lints each argument, then simulates it with several cluster sizes, releases and roles of the target node.
-    Until the time budget expires, it tests a fault-free run, known failures, random schedules, every single fault at
-    every injection point, and pairs of faults. It then replays the worst run on real ovsdb-server processes.
+    Until the time budget expires, it tests fault-free runs, single faults, known failures, random schedules and pairs
+    of faults. The most revealing faults run first, and the default budget covers only a sample of them. It then replays
+    the worst run on real ovsdb-server processes.
 
     Documents and shell scripts are interpreted as written, with each ARGUMENT, on clusters that have the nodes they
     name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap
@@ -340,7 +360,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if options.controller is not None:
         context.exit(_run_controller(options.controller, subjects, options))
     if options.fault:
-        raise BadInput("--fault has no effect without --controller", todo="remove the option")
+        raise BadInput("--fault has no effect without --controller", todo="to select fault types, use --faults")
     if options.as_is:
         context.exit(_run_as_is(subjects, options))
     make_directory(options.report, _REPORT_FILES)
@@ -365,8 +385,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         count = sum(gate_input.procedure_count for gate_input in inputs)
         settings = replace(settings, budget=settings.budget / max(count, 1))
     results: list[GateResult] = []
-    with stop_on_signals() as stop:
-        settings = replace(settings, should_stop=stop)
+    with connect_workers(options.dask) if options.dask else nullcontext() as pool, stop_on_signals() as stop:
+        settings = replace(settings, should_stop=stop, pool=pool)
         for gate_input in inputs:
             selected = settings
             if not user_cluster and not options.kube_ovn:
@@ -396,7 +416,13 @@ def _build_settings(options: GateOptions) -> GateSettings:
         time_scale=options.time_scale,
         strict=options.strict,
         min_coverage=options.at_least,
+        selection=_build_selection(options),
     )
+
+
+def _build_selection(options: GateOptions) -> CaseSelection:
+    names = [] if options.faults is None else [get_fault(name.strip()).name for name in options.faults.split(",")]
+    return CaseSelection(tuple(dict.fromkeys(names)), Shard() if options.shard is None else Shard.parse(options.shard))
 
 
 def _approve(
@@ -567,7 +593,9 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions) -> ExitCode:
     """Implement ``--as-is``: run the scripts without analyzing them first."""
     from harness.addons.gate import script_campaign as as_is
 
-    options.reject_options("--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget")
+    options.reject_options(
+        "--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget", *_SELECTION_OPTIONS
+    )
     if options.form not in ("text", "json"):
         raise BadInput(
             f"-o {options.form} is not supported with --as-is", todo="use -o text or -o json, or remove --as-is"
@@ -601,6 +629,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     gate_options.reject_options(
         "--controller", "accept_stall", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
     )
+    gate_options.reject_options("--controller", *_SELECTION_OPTIONS)
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
@@ -719,7 +748,7 @@ def _find_subjects(text: str, options: GateOptions, user_cluster: ClusterSpec | 
 
 def run_mutation_tests(subjects: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:
     """Implement ``--mutants``: measure how many injected bugs the gate detects."""
-    options.reject_options("--mutants", "share_budget")
+    options.reject_options("--mutants", "share_budget", *_SELECTION_OPTIONS)
     if options.at_least or options.form not in ("text", "json"):
         raise BadInput(
             "--mutants does not support --at-least, or formats other than text and json",

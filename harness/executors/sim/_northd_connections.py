@@ -125,7 +125,7 @@ class NorthdConnections:
         """The sb session of the last active instance, and the times at which it connected to nb and to sb."""
         self._recomputed_at = 0.0
         self._steady_state: tuple[int, list[SimulatedContainer]] | None = None
-        """The value of ``network.changes`` and the running instances, if every session was usable at the last update."""
+        """The value of ``network.changes`` and the running instances, if all sessions were usable last time."""
         self._updated_at = 0.0
 
     def update(self, now: float, preferred: SimulatedContainer | None) -> bool:

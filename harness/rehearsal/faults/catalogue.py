@@ -7,7 +7,7 @@ from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.addresses import host_of
-from harness.cluster.faults import FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
 from harness.errors import BadInput
 
 
@@ -60,6 +60,11 @@ class OperatorFault(Enum):
     CLOCK = "clock"
     NODE_DELETED = "node-deleted"
 
+    @property
+    def undoes_procedure(self) -> bool:
+        """Whether this is automation that restores the earlier members or addresses."""
+        return self in (OperatorFault.KICKS, OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL)
+
 
 @dataclass(frozen=True, slots=True)
 class NamedFault:
@@ -89,6 +94,22 @@ class NamedFault:
         """Return the fault kinds that an executor must support to inject this fault."""
         action_kinds = frozenset(kind for _, kind in self.faults)
         return action_kinds | {self.setup_fault} if self.setup_fault is not None else action_kinds
+
+    @property
+    def loses_stored_data(self) -> bool:
+        """Whether the node loses data that it had stored. Raft gives no guarantees in that case.
+
+        A full disk does not count by itself, because the server keeps running and stores the data later.
+        """
+        kinds = [FAULT_PROPERTIES[kind] for kind in self.kinds if FAULT_PROPERTIES[kind].loses_acknowledged_data]
+        return any(not kind.is_latent or FaultKind.NODE_DOWN in self.kinds for kind in kinds)
+
+    @property
+    def needs_operator(self) -> bool:
+        """Whether no procedure survives the fault without manual intervention."""
+        kinds = [FAULT_PROPERTIES[kind] for kind in self.kinds]
+        replaces_files = any(kind.loses_acknowledged_data and not kind.is_latent for kind in kinds)
+        return replaces_files or (self.hands is not None and self.hands.undoes_procedure)
 
 
 def _temporary_fault(name: str, description: str, kind: FaultKind, seconds: float, end: FaultKind) -> NamedFault:
@@ -167,7 +188,7 @@ _ALL_FAULTS = (
 FAULTS = {fault.name: fault for fault in _ALL_FAULTS}
 """The faults that a rehearsal selects by default.
 
-Adding one changes the runs that a seed or ``--runs`` selects, and makes earlier receipts incomplete.
+Adding one changes the runs that a seed or ``--runs`` selects. Earlier receipts stay valid, and get a warning.
 """
 
 _OPTIONAL_FAULTS = (

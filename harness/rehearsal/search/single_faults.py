@@ -9,11 +9,11 @@ has a TOLERANCE point at the first moment of its lowest tolerance.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
-from harness.cluster import DATABASES, ClusterView
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.errors import Inconclusive, Interrupted, StepFailed
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
@@ -29,7 +29,8 @@ class InjectionPoint:
     """A point in a plan at which a fault can be injected.
 
     ``nodes`` lists the nodes worth targeting there, each with its roles, such as leader or departing node.
-    ``tolerance`` applies only to :attr:`Position.TOLERANCE`.
+    ``tolerance`` applies only to :attr:`Position.TOLERANCE`. The remaining fields describe the cluster at the time
+    ``at``. ``state`` is equal for points with the same members, running servers, leaders, NODE_IPS and rollout.
     """
 
     step: int
@@ -37,6 +38,19 @@ class InjectionPoint:
     position: Position
     nodes: tuple[tuple[str, tuple[str, ...]], ...]
     tolerance: int = 0
+    at: float = field(default=0.0, compare=False, repr=False)
+    member_count: int = field(default=0, compare=False, repr=False)
+    running_members: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
+    state: Hashable = field(default=None, compare=False, repr=False)
+
+
+def _create_point(step: int, title: str, position: Position, view: ClusterView, plan: Plan) -> InjectionPoint:
+    roles, central = find_node_roles(view, plan), view.workload(CENTRAL)
+    members = tuple(health.member_hosts(view, database) for database in DATABASES)
+    hosts = (health.running_hosts(view, database) & health.all_member_hosts(view) for database in DATABASES)
+    running = frozenset(map(view.name_at, frozenset[str]().union(*hosts)))
+    state = members, running, roles, view.node_ips, central and (central.paused, central.replicas, central.updated)
+    return InjectionPoint(step, title, position, roles, 0, view.at, sum(map(len, members)), running, state)
 
 
 def find_node_roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], ...]:
@@ -68,15 +82,14 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
         def watch(progress: Progress) -> None:
             if progress.kind not in ("started", "done"):
                 return
-            node_roles = find_node_roles(lab.view(), plan)
             title = progress.step.title
             if progress.kind == "started":
                 log.start_step(progress.number, title)
-                points.append(InjectionPoint(progress.number, title, Position.BEFORE, node_roles))
+                points.append(_create_point(progress.number, title, Position.BEFORE, lab.view(), plan))
             elif not progress.step.read_only:
-                points.append(InjectionPoint(progress.number, title, Position.DURING, points[-1].nodes))
+                points.append(replace(points[-1], position=Position.DURING))
             if progress.kind == "done" and progress.number == progress.total:
-                points.append(InjectionPoint(progress.number, title, Position.AFTER, node_roles))
+                points.append(_create_point(progress.number, title, Position.AFTER, lab.view(), plan))
 
         lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
         try:
@@ -96,8 +109,9 @@ def _lowest_tolerance_points(log: ToleranceLog, plan: Plan) -> list[InjectionPoi
     for period in find_tolerance_drops(log.periods):
         view = log.views[period]
         critical = {view.name_at(host) for host in period.critical_hosts}
-        nodes = tuple((node, roles) for node, roles in find_node_roles(view, plan) if node in critical)
-        points.append(InjectionPoint(period.step, period.title, Position.TOLERANCE, nodes, period.tolerance))
+        point = _create_point(period.step, period.title, Position.TOLERANCE, view, plan)
+        nodes = tuple((node, roles) for node, roles in point.nodes if node in critical)
+        points.append(replace(point, nodes=nodes, tolerance=period.tolerance, running_members=frozenset(critical)))
     return points
 
 
@@ -117,9 +131,13 @@ def _sort_key(case: Case) -> bytes:
 
 def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[Case]:
     """Return one variant of ``case`` per combination of fault type (``faults``), injection point and target node."""
+    return [replace(case, hits=(planned_fault,)) for planned_fault in list_single_faults(injection_points, faults)]
+
+
+def list_single_faults(injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[PlannedFault]:
     planned = []
     for point in injection_points:
         for fault in faults:
             nodes = [""] if fault.hands is not None else [node for node, _ in point.nodes]
             planned += [PlannedFault(point.step, point.position, fault.name, node, point.tolerance) for node in nodes]
-    return [replace(case, hits=(planned_fault,)) for planned_fault in planned]
+    return planned

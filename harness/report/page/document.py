@@ -22,10 +22,12 @@ from harness.util.quoting import clean
 
 STOPPED_ON_REQUEST = "stopped on request"
 """The verdict of a run that stopped at a safe point at the user's request."""
+PASSED_SAMPLE = "passed a sample"
+"""The verdict of a gate that did not test every fault type at every step."""
 PASSING_VERDICTS = ("passed", "done", "ok")
 VERDICT_MARKS = {
     **dict.fromkeys(PASSING_VERDICTS, ("good", "✓")),
-    **dict.fromkeys((STOPPED_ON_REQUEST, "interrupted", "partial", "inconclusive"), ("open", "–")),
+    **dict.fromkeys((STOPPED_ON_REQUEST, PASSED_SAMPLE, "interrupted", "partial", "inconclusive"), ("open", "–")),
 }
 """The CSS class and symbol for each verdict. Any other verdict is shown as a failure."""
 _LAB_LABELS = {

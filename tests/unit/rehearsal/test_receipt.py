@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness import executors
+from harness.cluster.faults import FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
@@ -154,3 +155,30 @@ def test_invalid_rehearsal_result_file_is_rejected_in_one_line(text: str, compla
 def test_rehearsal_result_of_other_plan_is_rejected() -> None:
     with pytest.raises(BadInput, match=f"'d'.*{plan().digest}"):
         receipt.check_matches_plan(receipt.load(receipt_json(), "r.json"), plan())
+
+
+def load_passed(**changes: object) -> receipt.Receipt:
+    return receipt.load(receipt_json(verdict="passed", **changes), "receipt.json")
+
+
+@pytest.mark.parametrize("fields", [{"ovnswap": "0.3.0", "defaultFaults": None}, {}])
+def test_complete_receipt_stays_sufficient_after_new_fault_type(monkeypatch: pytest.MonkeyPatch, fields: dict) -> None:
+    complete, limited = (load_passed(**fields, faults=faults) for faults in ([*FAULTS], [*FAULTS][1:]))
+    monkeypatch.setitem(FAULTS, "meteor", FAULTS["crash"])
+    assert complete.insufficiency_reason(every_fault=True) == ""
+    assert mentions(receipt.omitted_faults_warning(complete), "meteor")
+    assert limited.insufficiency_reason(every_fault=True)
+
+
+def test_receipt_of_first_release_needs_only_its_fault_types() -> None:
+    fields = {"faults": [*FAULTS][:32], "defaultFaults": None}
+    assert not load_passed(ovnswap="0.1.0", **fields).insufficiency_reason(every_fault=True)
+    assert load_passed(ovnswap="0.2.0", **fields).insufficiency_reason(every_fault=True)
+
+
+def test_new_fault_that_destroys_files_is_excluded_from_gate() -> None:
+    damage = replace(FAULTS["crash"], faults=((0.0, FaultKind.SB_DAMAGED),))
+    assert (damage.loses_stored_data, damage.needs_operator) == (True, True)
+    assert [name for name, fault in FAULTS.items() if fault.loses_stored_data] == ["wipe", "stale-disk", "lost-fsync"]
+    expected = ["wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall"]
+    assert [name for name, fault in FAULTS.items() if fault.needs_operator] == expected

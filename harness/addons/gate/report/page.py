@@ -21,10 +21,11 @@ from harness.addons.gate.report.text import (
     replay_result,
     summarize_verdict,
 )
-from harness.addons.gate.result import FailureMode, GateResult, StageResult
+from harness.addons.gate.result import PASSED, FailureMode, GateResult, StageResult
 from harness.addons.runbooks.lint import ERROR, NOTE, WARNING
 from harness.rehearsal import single_run
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
+from harness.report.page.document import PASSED_SAMPLE
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -72,7 +73,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
     tables = (_findings_table(results, first), changes_table, _stages_table(results, first))
     return Page(
         title="gate: " + ", ".join(result.subject.label for result in results),
-        verdict=format_verdict(overall_verdict(results)),
+        verdict=_format_banner(results),
         summary="; ".join((f"{f.subject.label}: " if several else "") + summarize_verdict(f) for f in results),
         facts=tuple(_summary_fields(results)),
         replay=tuple(line for line in lines if line),
@@ -80,6 +81,13 @@ def gate_page(results: Sequence[GateResult]) -> Page:
         runs=tuple(runs),
         notes=tuple(notes),
         backend="sim" if any(stage.total_runs for result in results for stage in result.stages) else "",
+    )
+
+
+def _format_banner(results: Sequence[GateResult]) -> str:
+    verdict = overall_verdict(results)
+    return (
+        PASSED_SAMPLE if verdict == PASSED and any(result.is_sample for result in results) else format_verdict(verdict)
     )
 
 

@@ -10,11 +10,20 @@ from itertools import islice
 from typing import Any
 
 from harness.addons.gate._approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate._selection import ALL_CASES
 from harness.addons.gate._untested_releases import describe_tested_releases, find_untested_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
-from harness.addons.gate.result import INCONCLUSIVE, MAX_DETAILED_FAILURES, PASSED, FailureMode, GateMetrics, GateResult
+from harness.addons.gate.result import (
+    FAULT_FREE_STAGES,
+    INCONCLUSIVE,
+    MAX_DETAILED_FAILURES,
+    PASSED,
+    FailureMode,
+    GateMetrics,
+    GateResult,
+)
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
 from harness.addons.runbooks.lint.rules import NO_BACKUP, NOT_REACHED
@@ -212,7 +221,7 @@ def summarize_verdict(result: GateResult) -> str:
     """Summarize the reasons for the verdict in one line, including the number of failed runs."""
     failed = sum(failure.count for failure in result.failures)
     failed_without_fault = (
-        sum(stage.failed_runs for stage in result.stages if stage.name in ("calm", "schedules")) if failed else 0
+        sum(stage.failed_runs for stage in result.stages if stage.name in FAULT_FREE_STAGES) if failed else 0
     )
     counted = count_noun(result.runs - result.exempt_runs, "run")
     parts = [f"{failed or 'none'} of {counted} failed" if result.runs else "not run"]
@@ -221,15 +230,28 @@ def summarize_verdict(result: GateResult) -> str:
     parts += [_describe_exempt_runs(result)] if result.exempt_runs else []
     parts += [result.inconclusive_reason] if result.verdict == INCONCLUSIVE else []
     if result.verdict == PASSED:
-        tested, cells = result.coverage
-        is_partial = result.coverage_level == LESS
-        counts = f" ({tested:,} of {cells:,} combinations)" if is_partial and cells else ""
-        parts.append(f"{'not ' * is_partial}every fault type was tested at every step{counts}")
+        parts.append(_describe_coverage(result))
+    if result.selection.shard.count > 1:
+        parts.append(f"this verdict covers only shard {result.selection.shard}")
     rules = list(dict.fromkeys(finding.rule for finding in result.errors))
     parts += [result.long_stall_description] if result.long_stall_description else []
     parts += [*result.regressions, *([f"lint reported {', '.join(rules)}"] if rules else [])]
     parts += [result.waiver_description] if result.has_unaccepted_waiver else []
     return "; ".join(map(clean, [*parts, *list_verdict_limits(result)]))
+
+
+def _describe_coverage(result: GateResult) -> str:
+    tested, combinations = result.coverage
+    if result.coverage_level == LESS:
+        counts = f" ({tested:,} of {combinations:,} combinations)" if combinations else ""
+        text = f"this is a sample: not every fault type was tested at every step{counts}"
+    elif result.selection == ALL_CASES:
+        text = "every fault type was tested at every step"
+    else:
+        text = "every selected combination of fault type and step was tested"
+    if result.selection.faults:
+        text += f"; the faults were a sample: {', '.join(result.selection.faults)}"
+    return text
 
 
 def format_metrics_line(metrics: GateMetrics) -> str:
@@ -374,6 +396,9 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "untestedKubeOvnReleases": find_untested_branches(result.tested_releases),
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
+        "sample": result.is_sample,
+        "shard": str(result.selection.shard) if result.selection.shard.count > 1 else None,
+        "selectedFaults": list(result.selection.faults) or None,
         "seconds": round(result.seconds, 1),
         "shapes": [str(shape) for shape in result.variants],
         "unfit": [{"shape": str(shape), "reason": reason} for shape, reason in result.skipped_variants],

@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 import pytest
 
 from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
+from harness.addons.gate._selection import CaseSelection
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.github import format_job_summary
 from harness.addons.gate.report.junit import format_junit
@@ -163,3 +164,44 @@ def test_required_coverage_is_reached_if_it_fits_in_limit(
     assert result.coverage_level == reached
     assert result.verdict == (PASSED if required in (None, reached) else INCONCLUSIVE)
     assert len(cases) == len(set(cases))
+
+
+def test_gate_stops_after_failure_without_fault() -> None:
+    result = run_gate(lambda case: get_stuck(case) if case.seed == 1 else succeed(case))
+    assert (result.verdict, result.runs, result.incomplete_reason) == (FAILED, 2, "")
+
+
+def test_fault_without_effect_is_retried_on_other_node_and_is_not_coverage() -> None:
+    def simulate(case: Case) -> RunSummary:
+        has_no_effect = len(case.hits) == 1 and (case.hits[0].node == "a" or case.hits[0].step == 2)
+        return replace(succeed(case), verdict=Verdict.VOID) if has_no_effect else succeed(case)
+
+    only_first_tries = run_gate(simulate, GateSettings(budget=None, runs=2 + 2 * STEPS, min_coverage=FIRST_ROUND))
+    assert (only_first_tries.verdict, only_first_tries.coverage[0]) == (INCONCLUSIVE, 0)
+    result = run_gate(simulate, GateSettings(budget=None, runs=2 + 4 * STEPS, min_coverage=FIRST_ROUND))
+    assert (result.verdict, result.coverage) == (PASSED, (2 * (STEPS - 1), 2 * (STEPS - 1)))
+
+
+def test_gate_is_inconclusive_if_worker_loses_run_of_required_round() -> None:
+    runner = StageRunner(STAGES, replace(NO_LIMIT, min_coverage=FIRST_ROUND), lambda *_: None, 0.0)
+    runner.run_cases(lambda cases: (succeed(case) for case in cases if case.hits[:1] != (build_fault(4),)))
+    result = runner.result(SUBJECT, "")
+    assert result.verdict == INCONCLUSIVE
+    assert "worker was lost" in result.incomplete_reason
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_sample"),
+    [
+        (GateSettings(budget=None, runs=12), True),
+        (GateSettings(budget=None, selection=CaseSelection(faults=("crash",))), True),
+        (GateSettings(budget=None, runs=24, min_coverage=FIRST_ROUND), False),
+        (NO_LIMIT, False),
+    ],
+)
+def test_sample_is_named_in_verdict_and_banner(settings: GateSettings, is_sample: bool) -> None:
+    result = run_gate(succeed, settings)
+    page = gate_page([result])
+    assert gate_data([result])["verdict"] == PASSED
+    assert verdict_line(result).startswith("verdict: passed: ")
+    assert ("sample" in verdict_line(result), "sample" in page.verdict, page.mark[0] != "good") == (is_sample,) * 3
