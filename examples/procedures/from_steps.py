@@ -1,4 +1,4 @@
-"""A removal and an addition that are built from steps, and that resume after a fault.
+"""A removal and an addition that have their own code for resuming, instead of ``@resumable``.
 
 After an interruption, ovnswap calls the function again with the current view. The functions therefore compute the
 final state first, and rely on each step to skip work that is already done. See docs/how-to/write-a-procedure.md.
@@ -11,7 +11,7 @@ Run them from the root of the repository:
 
 from __future__ import annotations
 
-from harness import ClusterView, Plan
+from harness import ClusterView, Plan, Refused
 from harness.cluster import DATABASES, health, rollout_order
 from harness.procedures import steps
 from harness.procedures.planning import lookup
@@ -22,6 +22,8 @@ def remove(view: ClusterView, name: str) -> Plan:
     """Remove a node. Restart the other pods while it still votes, and kick it afterwards."""
     old = lookup.to_target(lookup.find_old_node(view, name))
     addresses = tuple(address for address in view.node_ips if address != old.address)
+    if unlabelled := set(addresses) - {node.address for node in view.labelled()}:
+        raise Refused(f"the member at {min(unlabelled)} has no label", todo="finish the other change first")
     total = len(addresses) + 1  # The pods of the remaining members, and the old node's pod.
     is_running = all(old.address in health.live_hosts(view, database) for database in DATABASES)
     has_node = view.node(old.node) is not None

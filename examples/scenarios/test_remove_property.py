@@ -22,11 +22,13 @@ from runbooks import ours
 @given(
     members=st.integers(3, 5),
     role=st.sampled_from(["leads-neither", "leads-nb", "leads-sb", "leads-both"]),
+    compatibility=st.sampled_from(["", "25.03"]),  # OVN_VERSION_COMPATIBILITY, which chart v2 sets by default.
     seed=st.integers(0, 2**32 - 1),
 )
-def test_remove_never_loses_quorum(ovn, members, role, seed):
+def test_remove_never_loses_quorum(ovn, members, role, compatibility, seed):
     # All examples share the ovn fixture, so each one creates and closes its own cluster. TODAY has current releases.
-    with ovn.closing(ClusterSpec(members=members, versions=TODAY), Tape(seed=seed)) as cluster:
+    spec = ClusterSpec(members=members, versions=TODAY, version_compatibility=compatibility)
+    with ovn.closing(spec, Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)
 
         outcome = scenario.swap(cluster, ours.remove(cluster.view(), old_node))

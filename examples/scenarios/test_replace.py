@@ -1,10 +1,10 @@
-"""Replace an ovn-central node while a client writes.
+"""Replace an ovn-central node while a client writes, with the procedure in runbooks/replacement.py.
 
 ``pytest scenarios/`` runs this in the simulator. Add ``--ovn-backend ovsdb`` to use real ovsdb-server processes.
 """
 
 from harness import scenario
-from harness.procedures import guarded
+from runbooks import replacement
 
 
 def test_replace_keeps_quorum_and_every_write(ovn):
@@ -12,7 +12,7 @@ def test_replace_keeps_quorum_and_every_write(ovn):
     old_node = scenario.target(cluster, "leads-both")
     new_node = cluster.view().nodes[-1].name
 
-    outcome = scenario.swap(cluster, guarded.replace(cluster.view(), old_node, new_node))
+    outcome = scenario.swap(cluster, replacement.replace(cluster.view(), old_node, new_node))
 
     scenario.assert_quorum_never_lost(outcome)
     scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.

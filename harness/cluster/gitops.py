@@ -56,7 +56,7 @@ def describe_external_change(workload: Workload | None) -> str:
     return (
         f"{by} reverted the change; {_SUSPEND_ADVICE[by]}, then resume the run"
         if by in _SUSPEND_ADVICE
-        else "another client has changed it"
+        else "another client or an earlier step has changed it"
     )
 
 

@@ -300,7 +300,8 @@ def pending_template_change(item: Object, pods: Iterable[Object], own_variable: 
     ``own_variable`` is ovnswap's field manager name, which is never reported as the author of the change.
     """
     spec = item["spec"]
-    if not spec.get("paused") or spec.get("minReadySeconds") == BRAKE:
+    temporary = saved_fields.read(item["metadata"]).get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
+    if not spec.get("paused") or spec.get("minReadySeconds") in (BRAKE, temporary):
         return ()
     name = item["metadata"]["name"]
     late = [

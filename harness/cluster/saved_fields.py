@@ -19,7 +19,9 @@ ANNOTATIONS_BY_FIELD = {MIN_READY_SECONDS: "ovnswap/previous-min-ready-seconds",
 ELECTION_TIMERS = {database: f"election-timer-{database}" for database in DATABASES}
 """The names under which the election timers are saved. They are settings of the servers, not of the Deployment."""
 ANNOTATIONS_BY_FIELD |= {name: f"ovnswap/previous-{name}" for name in ELECTION_TIMERS.values()}
-_TEMPORARY_VALUES = {MIN_READY_SECONDS: BRAKE, REPLICAS: 0}
+TEMPORARY_MIN_READY_SECONDS = "temporary-min-ready-seconds"
+"""The name under which a run records its own minReadySeconds, unless that is the usual :data:`BRAKE`."""
+ANNOTATIONS_BY_FIELD[TEMPORARY_MIN_READY_SECONDS] = f"ovnswap/{TEMPORARY_MIN_READY_SECONDS}"
 
 
 def read(metadata: Mapping[str, Any]) -> dict[str, int]:
@@ -32,23 +34,38 @@ def read(metadata: Mapping[str, Any]) -> dict[str, int]:
 def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) -> dict[str, Any]:
     """Return the patch that changes the Deployment's ``field`` from ``current`` to ``value``.
 
-    If ``value`` is the temporary value that a run uses, the patch also saves a nonzero ``current`` in an annotation.
-    Otherwise, it removes an existing annotation. ``saved`` holds the values that the annotations contain now.
+    If ``value`` is a temporary value, the patch also saves the original one in an annotation, unless that is 0.
+    Otherwise, it removes the annotations. ``saved`` holds the values that the annotations contain now.
     """
-    patch: dict[str, Any] = {"spec": {field: value}}
-    is_temporary = value == _TEMPORARY_VALUES[field]
-    if is_temporary and current == value:
-        return patch
-    if is_temporary and current:
-        return {"metadata": {"annotations": {ANNOTATIONS_BY_FIELD[field]: str(current)}}, **patch}
-    if field in saved:
-        return {"metadata": {"annotations": {ANNOTATIONS_BY_FIELD[field]: None}}, **patch}
-    return patch
+    if field == REPLICAS:
+        annotations = {REPLICAS: 0 if value else current or saved.get(REPLICAS, 0)}
+    else:
+        original = saved.get(field, 0) if _is_temporary(current, saved) else current
+        is_temporary = value == BRAKE or value not in (0, original)
+        annotations = {
+            field: original if is_temporary else 0,
+            TEMPORARY_MIN_READY_SECONDS: value if is_temporary and value != BRAKE else 0,
+        }
+    changes = {
+        ANNOTATIONS_BY_FIELD[name]: str(number) if number else None
+        for name, number in annotations.items()
+        if (number or None) != saved.get(name)
+    }
+    return {**({"metadata": {"annotations": changes}} if changes else {}), "spec": {field: value}}
+
+
+def _is_temporary(min_ready_seconds: int, saved: Mapping[str, int]) -> bool:
+    return min_ready_seconds in (BRAKE, saved.get(TEMPORARY_MIN_READY_SECONDS))
+
+
+def has_temporary_min_ready(workload: Workload) -> bool:
+    """Check whether minReadySeconds has the value that a run sets while it controls the rollout."""
+    return _is_temporary(workload.min_ready_seconds, workload.saved)
 
 
 def original_min_ready_seconds(workload: Workload) -> int:
     """Return the minReadySeconds that ``workload`` must have when no run controls its rollout."""
-    if workload.min_ready_seconds != BRAKE:
+    if not has_temporary_min_ready(workload):
         return workload.min_ready_seconds
     return workload.saved.get(MIN_READY_SECONDS, 0)
 

@@ -25,7 +25,7 @@ from harness.cluster import gitops as managers
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
-from harness.cluster.rollout_order import BRAKE, is_updated
+from harness.cluster.rollout_order import is_updated
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Backend, Object, ObjectApi
@@ -382,7 +382,9 @@ class ClusterExecutor(Backend, ABC):
         unsupported = (
             kube_objects.pending_template_change(central, central_pods, FIELD_MANAGER) if central is not None else ()
         )
-        controlled = next((w for w, _ in workloads if w.name == CENTRAL and w.min_ready_seconds == BRAKE), None)
+        controlled = next(
+            (w for w, _ in workloads if w.name == CENTRAL and saved_fields.has_temporary_min_ready(w)), None
+        )
         # Admission webhooks can change any pod field. A pod that differs from the template is therefore marked as
         # outdated only if the Deployment's status also reports fewer updated pods.
         if (

@@ -15,8 +15,7 @@ from harness.cluster.health import majority
 from harness.cluster.nb_leader import is_membership_settled
 from harness.cluster.problem_tags import ProblemKind, SetBy, ValueMismatch
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
-from harness.cluster.rollout_order import BRAKE
-from harness.cluster.saved_fields import original_min_ready_seconds
+from harness.cluster.saved_fields import has_temporary_min_ready, original_min_ready_seconds
 from harness.invariants.actions import AUTOMATION, STOP_SERVERS, Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.invariants.ghost_state import ServerHistory
@@ -794,7 +793,7 @@ class RolloutRestored(Invariant):
         problems = []
         for workload in end.view.workloads:
             before = end.before.workload(workload.name) if end.before is not None else None
-            if workload.paused and (before is None or not before.paused or before.min_ready_seconds == BRAKE):
+            if workload.paused and (before is None or not before.paused or has_temporary_min_ready(before)):
                 text = with_symptom(f"{workload.ref} was left paused", f"{workload.ref}: paused")
                 problems.append(tag(text, ProblemKind.LEFT_PAUSED, SetBy("pause", workload.name)))
             if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):

@@ -117,6 +117,8 @@ def resume_change(
                 outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=record.back)
             except NothingToDo as done:
                 notify(f"nothing to do: {done.seen}")
+                if is_python_procedure(record.procedure) and record.step:
+                    notify(f"warning: {record.procedure} stopped at step {record.step}; its later steps were not run")
                 locked.restore_election_timers()
                 mark_done(locked, record)
                 return ChangeResult(ResultKind.NOTHING_TO_DO)

@@ -59,6 +59,8 @@ def _has_old_pod(roll: RollNextPod, earlier: Sequence[Step], old: Target) -> boo
 
 def _starts_new_pod(roll: RollNextPod, earlier: Sequence[Step], new: Target) -> bool:
     """Return whether ``roll`` replaces the new node's pod. That pod is not Ready, so the rollout replaces it first."""
+    if any(isinstance(step, RollNextPod) and step.newcomer for step in earlier):
+        return False  # The node has joined in an earlier rollout.
     is_labeled = any(isinstance(step, Label) and step.node == new.node for step in earlier)
     replicas = [step.replicas for step in earlier if isinstance(step, Scale) and step.workload == CENTRAL]
     has_pod = is_labeled and replicas[-1:] == [roll.total]

@@ -37,6 +37,17 @@ BUILT_IN = ("guarded", "documented")
 """The names of the built-in procedures."""
 PYTHON_REFERENCE = re.compile(r"(?!(?:guarded|documented):)[^\W\d]\w*(?:\.\w+)*:[^\W\d]\w*")
 """The name of a user's Python procedure: ``package.module:function``."""
+HANDOVER = "HANDOVER"
+"""The ID of the warning that the guarded procedure finishes a user's procedure. Its evidence lists skipped steps."""
+_RUN_AS_WRITTEN = (
+    *(ProcedureName.DOCUMENTED, ProcedureName.CARELESS, ProcedureName.RUNBOOK, ProcedureName.SCRIPT),
+    *("typed by hand", "control"),  # A known failure from the corpus, and a control run.
+)
+
+
+def is_run_as_written(procedure: str) -> bool:
+    """Return whether the steps stand for an operator's commands, to which the runner must add no safeguards."""
+    return procedure in _RUN_AS_WRITTEN
 
 
 def is_python_procedure(procedure: str) -> bool:
@@ -119,6 +130,11 @@ class Plan:
         """The checks that block the plan. Checks that protect the last copy of the data come first."""
         refused = (check for check in self.checks if check.verdict == "refused")
         return tuple(sorted(refused, key=lambda check: check.id != "LAST-COPY"))
+
+    @property
+    def handover(self) -> Check | None:
+        """The warning that the guarded procedure has taken over from a user's procedure, or None."""
+        return next((check for check in self.checks if check.id == HANDOVER), None)
 
     @property
     def target(self) -> Target:

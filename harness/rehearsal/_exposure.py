@@ -41,6 +41,7 @@ class Exposure:
         sufficient_members: The initial number of members with which the same steps would always tolerate a
             failure, or None if no number is sufficient. A different order of steps may need fewer members.
         step_noun: What the step numbers count, which is "change" for a script.
+        removes_first: Whether a healthy member was removed before its replacement was added.
     """
 
     steps: tuple[ExposedStep, ...]
@@ -48,6 +49,7 @@ class Exposure:
     members: int
     sufficient_members: int | None
     step_noun: str = "step"
+    removes_first: bool = False
 
     @property
     def seconds(self) -> float:
@@ -93,7 +95,15 @@ def summarize_periods(periods: Sequence[Period], *, has_finished: bool, is_rebui
         is_permanent=has_finished and periods[-1].tolerance == 0,
         members=members,
         sufficient_members=None if missing is None else members + missing,
+        removes_first=not is_rebuilt and _removes_first(periods),
     )
+
+
+def _removes_first(periods: Sequence[Period]) -> bool:
+    first, last = periods[0].standings[0], periods[-1].standings[0]
+    is_replaced = len(first.members) == len(last.members) and set(first.members) != set(last.members)
+    has_shrunk = any(len(period.standings[0].members) < len(first.members) for period in periods)
+    return is_replaced and has_shrunk and first.live.issuperset(first.members)
 
 
 def _exposed_steps(periods: Sequence[Period]) -> tuple[ExposedStep, ...]:

@@ -137,6 +137,8 @@ class RunSummary:
     """The part of the longest write stall that is due to the simulated ovn-northd's reconnection back-off."""
     unobserved: float = 0.0
     """The time during which the quorum of a real cluster was unknown. ``at_zero`` and ``without`` do not include it."""
+    skipped_steps: tuple[str, ...] | None = None
+    """The procedure's own steps that a handover to the guarded procedure skipped, or None if there was no handover."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -223,6 +225,7 @@ class RehearsalRun:
         self._outcomes: list[str] = []
         self._history: History | None = None
         self._has_healed = False
+        self._skipped_steps: tuple[str, ...] | None = None
         self._has_lost_quorum_permanently = False
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
@@ -288,6 +291,9 @@ class RehearsalRun:
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
+        if (handover := plan.handover) is not None and not plan.refusals:
+            self._skipped_steps = tuple(dict.fromkeys((*(self._skipped_steps or ()), *handover.evidence)))
+            self._timeline.log_event(self._lab.now(), f"{handover.seen} ({handover.why})")
         self._waiver.start_attempt(plan.steps)
         attempt = session.attempt(plan, watch=self._watch, pace=Pace(self._case.pace))
         if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
@@ -483,6 +489,7 @@ class RehearsalRun:
             stall_explanation=self._create_explainer().explain_stall(undelayed) if has_long_stall else None,
             northd_backoff=max(nb, sb) - stall,
             unobserved=self._timeline.seconds_unobserved,
+            skipped_steps=self._skipped_steps,
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:

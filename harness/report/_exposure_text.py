@@ -28,7 +28,10 @@ def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = 
         when += ", and still none at the end"
     if cluster:
         when += f", on {cluster}"
-    return [("exposure", when), ("cost", _describe_cost(cost)), ("members", _describe_members(exposure))]
+    facts = [("exposure", when), ("cost", _describe_cost(cost))]
+    if exposure.removes_first:
+        facts.append(("order", "add the new node before you remove the old one, which shortens this exposure"))
+    return [*facts, ("members", _describe_members(exposure))]
 
 
 def _format_steps(numbers: Sequence[int], noun: str) -> str:

@@ -22,7 +22,7 @@ from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.diagnosis import blocking_findings
-from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_guarded, is_python_procedure
+from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
 from harness.procedures.steps.leadership import transfer_leadership_away
@@ -129,9 +129,8 @@ class Runner:
         pace: Pace = Pace(),
         control: StopControl | None = None,
     ) -> None:
-        # Only ovnswap's own, Python and guided procedures get the StartGuard's leadership transfers. Other procedures
-        # run exactly as written, so that a rehearsal reveals their defects.
-        protected = is_guarded(plan.procedure) or plan.procedure == ProcedureName.GUIDED
+        # Runbooks and the documented procedure get no leadership transfers, so that a rehearsal reveals their defects.
+        protected = not is_run_as_written(plan.procedure)
         self._executor = StartGuard(executor, self._report_restarts, enabled=protected)
         self._watched: tuple[int, Step, RestartWatcher] | None = None
         self._plan = plan
@@ -143,9 +142,8 @@ class Runner:
         self._has_acted = False
         self._database_size = 0
         self._step_in_progress: Step | None = None
-        self._is_guarded_change = is_guarded(plan.procedure) and (
-            plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
-        )
+        is_change = plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
+        self._is_guarded_change = protected and is_change and plan.procedure != ProcedureName.GUIDED
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
@@ -170,7 +168,8 @@ class Runner:
             first = refusals[0]
             raise Refused(f"{first.id}: {first.seen}{more}", why=first.why, todo=first.one_line_fix)
         started = self._executor.now()
-        self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started)
+        handover = {"handover": check.as_dict()} if (check := self._plan.handover) is not None else {}
+        self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **handover)
         try:
             for number, step in enumerate(self._plan.steps, start=1):
                 self._run_step(number, step)

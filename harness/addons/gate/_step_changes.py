@@ -96,7 +96,8 @@ def _compare_runbooks(context: LintContext, baseline: Runbook, reference_steps: 
     comparison = _Comparison(steps, original, reference, resolves_finding)
     findings = [_build_finding(edit, context) for edit in edits if edit.has_effect and comparison.is_reported(edit)]
     numbers = {min(edit.index + 1, len(steps)) for edit in edits if steps}
-    return StepChanges(tuple(map(_format_edit, edits)), tuple(findings), tuple(sorted(numbers)))
+    lines = tuple(_format_edit(edit, names_class=_has_namesake(edit, edits)) for edit in edits)
+    return StepChanges(lines, tuple(findings), tuple(sorted(numbers)))
 
 
 def _normalize(step: Step) -> Step:
@@ -165,7 +166,12 @@ def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
     return ComparisonFinding(**asdict(replace(finding, level=level, fix=_FIX)))
 
 
-def _format_edit(edit: StepEdit) -> str:
+def _has_namesake(edit: StepEdit, edits: Sequence[StepEdit]) -> bool:
+    """Return whether a step of another class has the same title, as Scale and ScaleIn do."""
+    return any(other.step.title == edit.step.title and type(other.step) is not type(edit.step) for other in edits)
+
+
+def _format_edit(edit: StepEdit, *, names_class: bool = False) -> str:
     if edit.original_index is None:
         position = f"step {edit.index + 1}"
     elif edit.kind == CHANGED:
@@ -174,4 +180,5 @@ def _format_edit(edit: StepEdit) -> str:
         position = f"baseline step {edit.original_index + 1}"
     else:
         position = f"step {edit.index + 1} (baseline step {edit.original_index + 1})"
-    return f"{_MARKERS[edit.kind]} {position}: {edit.step.title}"
+    line = f"{_MARKERS[edit.kind]} {position}: {edit.step.title}"
+    return f"{line} ({type(edit.step).__name__})" if names_class else line

@@ -1,12 +1,16 @@
-"""Connect the steps in the explanation of a failure with the lines of the user's file."""
+"""Connect the steps in failures and lint findings with the lines of the user's file."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from harness.addons.gate.result import FailureMode
 from harness.addons.gate.subject import Subject
+from harness.addons.runbooks.lint import LintFinding
+from harness.addons.runbooks.lint.base import RULE_TEXTS
 from harness.cluster._explanation import StepReference
+from harness.procedures.steps import Step
 
 
 def add_step_locations(subject: Subject, failure: FailureMode) -> FailureMode:
@@ -29,3 +33,13 @@ def add_step_locations(subject: Subject, failure: FailureMode) -> FailureMode:
         return replace(step, file=subject.file, line=written.line)
 
     return replace(failure, shortest_run=replace(failure.shortest_run, explanation=explanation.map_steps(locate)))
+
+
+def describe_for_python(finding: LintFinding, steps: Sequence[Step]) -> LintFinding:
+    """Return ``finding`` with a fix in terms of steps, and with the class and source line of its step in ``steps``."""
+    texts = RULE_TEXTS.get(finding.rule, {})
+    fix = texts.get("Python") or (finding.fix if "Fix" in texts else "restore the steps, or approve the change")
+    step = steps[finding.line - 1] if 0 < finding.line <= len(steps) else None
+    if step is None or step.origin is None:
+        return replace(finding, fix=fix)
+    return replace(finding, seen=f"{finding.seen} ({type(step).__name__} at {step.origin})", fix=fix)

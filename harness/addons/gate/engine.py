@@ -22,7 +22,7 @@ from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._schedule import CaseSchedule
 from harness.addons.gate._selection import ALL_CASES, CaseSelection
-from harness.addons.gate._step_locations import add_step_locations
+from harness.addons.gate._step_locations import add_step_locations, describe_for_python
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
@@ -158,7 +158,12 @@ def _gate_plan(
         for at, failure in enumerate(counted)
     )
     names, difference = _runbook_names(subject, applicable[0]), merge_step_changes(changes.values())
-    findings = dict.fromkeys([*subject.findings(applicable[0]), *difference.findings])
+    own, compared = subject.findings(applicable[0]), list(difference.findings)
+    if subject.function is not None:
+        steps = subject.plan(applicable[0])[0].steps
+        own = [describe_for_python(finding, steps) for finding in own]
+        compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
+    findings = dict.fromkeys([*own, *compared])
     return replace(
         result,
         findings=tuple(map(names.rename_in_finding, findings)),
@@ -313,6 +318,8 @@ class StageRunner:
             return f"{count_noun(len(self._lost), 'run')} had no result, because a worker was lost"
         if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
             return f"the time budget of {budget:g} s ran out"
+        if runs is not None and len(self._runs) > runs:
+            return f"--runs {runs} was reached, but each stage gets at least one run"
         return f"--runs {runs} was reached"
 
     def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
@@ -375,6 +382,7 @@ class StageRunner:
     def result(self, subject: Subject, digest: str) -> GateResult:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
         runs, counted = self._runs, self.counted_runs
+        handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
         return GateResult(
@@ -398,6 +406,8 @@ class StageRunner:
             unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(self._covered), combinations),
             selection=self._settings.selection,
+            handover_runs=len(handovers),
+            skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
         )
 
 

@@ -140,7 +140,8 @@ def _check(
     # Name the cluster by its Raft cluster IDs, which do not depend on the input file or kubeconfig.
     name = ", ".join(f"{db} {cluster_id}" for db, cluster_id in ids.items()) or snapshot.words
     verdict = f"{f'GO{caveat}' if can_proceed else 'NO-GO'}: {request.description}; cluster {name}, {read_time}"
-    todo = suggest("apply", *request.arguments) if can_proceed else ""
+    arguments = (context.params["file"],) if plan is not None else request.arguments
+    todo = suggest("apply", *arguments) if can_proceed else ""
     if snapshot.age and can_proceed:
         verdict, todo = f"{snapshot.age} ago: {verdict}", "run collect.sh again, then check the new file"
     text = format_checklist(checks, form, add_cluster_arguments, f"{verdict}; {digest}; {rehearsal_summary}", todo)

@@ -67,12 +67,14 @@ def _short_explanation(name: str, title: str, remediation: str = "", *sources: s
 def other_explanations() -> list[Explanation]:
     """Return the explanations of the remaining IDs that appear in reports.
 
-    These are lint rules, faults, run outcomes, invariants and the checks of ``check`` and ``verify``. They are loaded
-    only when an ID is not in :func:`explanations`.
+    These are lint rules, faults, steps, run outcomes, invariants and the checks of ``check`` and ``verify``. They are
+    loaded only when an ID is not in :func:`explanations`.
     """
     from harness.invariants import CATALOGUE as PROPERTIES
+    from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
     from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 
+    steps = {name: step for name, step in STEP_CLASSES_BY_NAME.items() if step.__module__.startswith("harness.")}
     rules = document_sections("harness", "addons/runbooks/lint/rules.md")
     glossary = resources.files("harness.report").joinpath("words.txt").read_text("utf-8")
     return [
@@ -87,8 +89,14 @@ def other_explanations() -> list[Explanation]:
             for invariant in PROPERTIES
         ),
         *(_short_explanation(fault.name, f"injected fault: {fault.words}") for fault in SELECTABLE_FAULTS.values()),
+        *(_short_explanation(name, f"step: {_summarize(step)}") for name, step in steps.items()),
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
     ]
+
+
+def _summarize(step: type) -> str:
+    """Return the first paragraph of the docstring of ``step``, on one line."""
+    return " ".join((step.__doc__ or "").partition("\n\n")[0].replace("``", "`").split())
 
 
 @click.command(cls=SectionCommand)
@@ -97,9 +105,9 @@ def other_explanations() -> list[Explanation]:
 def explain(name: str | None, form: str | None, path: Path | None) -> None:
     """Explain a finding: its cause, diagnosis and remediation.
 
-    ID is a finding of `ovnswap status`, a check of `ovnswap plan`, a lint rule, an invariant, a fault or a term from a
-    report. Without an ID, list all findings and plan checks. Use `faults` to list the faults that a rehearsal can
-    inject.
+    ID is a finding of `ovnswap status`, a check of `ovnswap plan`, a lint rule, an invariant, a fault, a step or a term
+    from a report. Without an ID, list all findings and plan checks. Use `faults` to list the faults that a rehearsal
+    can inject.
     """
     check_writable(path)
     if name == "faults":

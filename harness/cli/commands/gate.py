@@ -214,7 +214,8 @@ class GateOptions(OptionGroup):
     "--runs",
     type=click.IntRange(1),
     metavar="N",
-    help="Maximum number of runs with faults for each runbook, plan or procedure. The selection is deterministic.",
+    help="Limit the runs of each runbook, plan or procedure to N. Each stage gets at least one run, so a small N gives "
+    "up to five more. The selection is deterministic.",
 )
 @click.option(
     "--faults",

@@ -18,10 +18,12 @@ WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"
 _PYTEST_CONFIG = "pytest.ini"
 _SOURCES = {
     "runbooks/ours.py": "examples/runbooks/ours.py",
+    "runbooks/replacement.py": "examples/runbooks/replacement.py",
     **{f"scenarios/{name}": f"examples/scenarios/{name}" for name in EXAMPLE_SCENARIOS},
     _PYTEST_CONFIG: "examples/pytest.ini",
     WORKFLOW_PATH: "ci/github/gate.yaml",
     "ci/gate.sh": "ci/gate.sh",
+    ".gitignore": "examples/gitignore",
 }
 """Maps each file of a new project to the shipped file that it is a copy of."""
 
@@ -29,7 +31,7 @@ _SOURCES = {
 @click.command(cls=SectionCommand)
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
 def init(directory: Path) -> None:
-    """Create a project with a procedure, scenarios and a CI workflow.
+    """Create a project with procedures, scenarios and a CI workflow.
 
     The workflow runs the scenarios and gates changed runbooks and procedures. DIRECTORY is created if necessary.
     Existing files are never overwritten.
@@ -50,7 +52,7 @@ def init(directory: Path) -> None:
     if directory.resolve() != Path.cwd():
         commands.insert(0, f"cd {shlex.quote(str(directory))}")
     click.echo("next: " + "\n      ".join(commands))
-    click.echo(f"      then edit runbooks/ours.py, and set OVNSWAP in {WORKFLOW_PATH}")
+    click.echo(f"      then edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
 
 
 def _is_generated_config(config: Path, directory: Path) -> bool:

@@ -32,6 +32,7 @@ from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
+from harness.procedures.plan import is_python_procedure
 from harness.report import json_data as data
 from harness.util.tagged_text import has_tag
 
@@ -95,6 +96,9 @@ def lint(context: click.Context, /, **_: object) -> None:
     """
     options = LintOptions.from_params(context.params)
     check_writable(options.path)
+    if is_python_procedure(options.file) and not Path(options.file).exists():
+        todo = f"the gate lints it too: ovnswap gate {options.file} --runs 1"
+        raise BadInput(f"{options.file} is a Python procedure, and lint reads only files", todo=todo)
     content = read_file(options.file)
     reject_cluster_file(content, options.file, "lint RUNBOOK")
     source = ClusterSource.from_context(context)

@@ -33,6 +33,7 @@ from harness.util.quoting import word
 @click.command(cls=SectionCommand)
 @click.option(
     "--backup",
+    "--backups",
     "backup_path",
     type=click.Path(path_type=Path),
     metavar="PATH",

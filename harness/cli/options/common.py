@@ -103,7 +103,8 @@ def _text_options(*, hidden: bool = False) -> Decorator:
 _backend_option = shared_option(
     "--backend",
     type=click.Choice((*executors.LAB_BACKENDS, *executors.CLUSTER_BACKENDS)),
-    help="kube: your real cluster. sim, ovsdb, kind: a temporary lab. Default: sim, unless files are given.",
+    help="kube: your real cluster. sim, ovsdb, kind: a temporary lab. "
+    "Without this option or files, check fails, and other commands use sim.",
 )
 
 _lab_options = combine_options(

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
-from harness.cluster.rollout_order import BRAKE
+from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 from harness.util.quoting import word
 
@@ -177,7 +177,7 @@ def unblock_rollout_commands(view: ClusterView, stalled: list[Pod]) -> tuple[str
 def is_rollout_controlled(view: ClusterView) -> bool:
     """Return whether an ovnswap plan controls the rollout of ovn-central or has left it incomplete."""
     central, templates = view.workload(CENTRAL), {pod.template for pod in view.pods_of(CENTRAL) if pod.active}
-    return central is not None and central.min_ready_seconds == BRAKE and (central.paused or len(templates) > 1)
+    return central is not None and has_temporary_min_ready(central) and (central.paused or len(templates) > 1)
 
 
 def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:

@@ -143,7 +143,7 @@ def _check_label_and_owner(check_id: str, workload: Workload, *, has_label: bool
 
 def _check_restorable(view: ClusterView, central: Workload) -> Iterator[Check]:
     """Warn if the run will not preserve the user's own rollout pause or minReadySeconds on ovn-central."""
-    if central.paused and central.min_ready_seconds != BRAKE:
+    if central.paused and not saved_fields.has_temporary_min_ready(central):
         seen = f"the rollout of {central.ref} was not paused by ovnswap"
         yield Check(RESTORE, WARN, seen, "the plan resumes it", "pause it again afterwards if you still need that")
     if (

@@ -73,6 +73,11 @@ def _parse_address(value: Any) -> str | None:
     return value if isinstance(value, str) and is_ip(host_of(value)) else None
 
 
+def _parse_pair(value: Any) -> tuple[object, ...] | None:
+    addresses = _tuple_of(_parse_address)(value)
+    return addresses if addresses is not None and len(addresses) in (0, 2) else None
+
+
 def _parse_node(value: Any) -> str | None:
     """Accept a node name, or the address that names a member whose Node object was deleted."""
     return _text(_OBJECT_NAME)(value) or _parse_address(value)
@@ -111,7 +116,7 @@ _FLAG = ArgumentForm("`True` or `False`", _parse_flag)
 ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     **dict.fromkeys(("node", "last"), _NODE),
     **dict.fromkeys(("address", "leaver", "newcomer"), _ADDRESS),
-    **dict.fromkeys(("addresses", "apart", "down", "following"), _ADDRESSES),
+    **dict.fromkeys(("addresses", "down", "following"), _ADDRESSES),
     "database": ArgumentForm("`Database.NB` or `Database.SB`", _parse_database),
     "databases": ArgumentForm('a tuple of database names, such as `("nb", "sb")`', _tuple_of(_parse_database_name)),
     "kind": ArgumentForm('`"Deployment"` or `"DaemonSet"`', _parse_kind),
@@ -122,10 +127,11 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     "variable": ArgumentForm('only the name of the variable, such as `"NODE_IPS"`', _text(r"[-.\w]+")),
     "directory": ArgumentForm("the database directory on the node, `view.directory`", _text(r"/.*")),
     **dict.fromkeys(("file", "source", "digest"), _TEXT),
+    "apart": ArgumentForm("`()`, or the IP addresses of the old and the new node", _parse_pair),
     **dict.fromkeys(("gone", "founded"), _TEXTS),
     "replicas": _COUNT,
     **dict.fromkeys(("number", "total", "at_once"), _POSITIVE),
-    "seconds": ArgumentForm("a number of at least 0", _parse_seconds),
+    "seconds": ArgumentForm("a number of at least 0 (an integer for `SetMinReadySeconds`)", _parse_seconds),
     **dict.fromkeys(("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), _FLAG),
 }
 """The form of every field of a step, by field name."""
@@ -156,6 +162,8 @@ def normalize_arguments(step: Any) -> None:
 def _find_form(step: Any, name: str) -> ArgumentForm:
     if name == "addresses" and getattr(step, "variable", "NODE_IPS") not in _ADDRESS_VARIABLES:
         return _TEXTS  # SetEnv can also set a variable that does not hold addresses.
+    if name == "seconds" and hasattr(step, "workload"):
+        return _COUNT  # Kubernetes accepts only an integer as minReadySeconds.
     return ARGUMENT_FORMS[name]
 
 

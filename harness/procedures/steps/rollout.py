@@ -59,7 +59,7 @@ from harness.util.tagged_text import tag
 class SetMinReadySeconds(Step):
     """Set ``minReadySeconds``, which delays the rollout's next pod deletion and restarts no pod.
 
-    With ``seconds`` 0, the step restores the value from before the run (:mod:`harness.cluster.saved_fields`).
+    With ``seconds`` 0, the step restores the value from before the run, which an annotation on the Deployment holds.
     """
 
     workload: str
@@ -392,7 +392,8 @@ def _find_next_victim(view: ClusterView) -> Pod | None:
 class RollNextPod(Step):
     """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
 
-    A procedure usually passes only ``number`` and ``total``. Its plan derives ``last``, ``newcomer`` and ``leaver``.
+    A procedure usually passes only ``number`` and ``total``. Its plan derives ``last`` and ``leaver`` unless a step has
+    a ``leaver``, and ``newcomer`` unless a step has one.
 
     Attributes:
         number: The number of pods that use the new template after this step.

@@ -11,16 +11,24 @@ override_min_ready() (
   esac
 )
 
+# restore_min_ready: restore minReadySeconds if it is 30, or another value that
+# a run has recorded as temporary.
 restore_min_ready() (
-  path="{.metadata.annotations['ovnswap/previous-min-ready-seconds']}"
-  now=$(central '{.spec.minReadySeconds}') && saved=$(central "$path") ||
+  now=$(central '{.spec.minReadySeconds}') &&
+    saved=$(saved_min_ready previous) && ours=$(saved_min_ready temporary) ||
     fail 'failed to read ovn-central'
   printf '%s\n' "$saved" | grep -Eqx '[0-9]+' || saved=0
-  [ "$now" != 30 ] || [ "$saved" = 30 ] || patch_min_ready "$saved" null
+  [ "$now" != "$saved" ] || exit 0
+  case $now in 30 | "${ours:-30}") patch_min_ready "$saved" null ;; esac
 )
 
+saved_min_ready() {
+  central "{.metadata.annotations['ovnswap/$1-min-ready-seconds']}"
+}
+
 patch_min_ready() (
-  meta="{\"annotations\":{\"ovnswap/previous-min-ready-seconds\":$2}}"
+  meta="{\"annotations\":{\"ovnswap/previous-min-ready-seconds\":$2,"
+  meta="$meta\"ovnswap/temporary-min-ready-seconds\":null}}"
   k patch deployment ovn-central \
     -p "{\"metadata\":$meta,\"spec\":{\"minReadySeconds\":$1}}"
 )

@@ -54,15 +54,16 @@ UNLABEL_KICKED_NODE = Remedy(
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
 RESUME_AFTER_FAULT = Remedy(
-    "make sure that a rerun can continue from the state in which the fault left the cluster", section=RESUME_SECTION
+    "put @resumable above the function (from harness import resumable), so that a rerun can finish the change",
+    section=RESUME_SECTION,
 )
 KEEP_NEW_FILES = Remedy(
-    "clear the new node's files only before its servers first start, and omit that step on a rerun if they have",
+    "put @resumable above the function, or clear the new node's files only if its servers have not started yet",
     "ClearFiles",
     RESUME_SECTION,
 )
 LIST_ADDRESS_ONCE = Remedy(
-    "append the new address only if the list does not have it, because a rerun sees the updated list",
+    "put @resumable above the function, or append the new address only if a rerun does not find it in the list",
     section=RESUME_SECTION,
 )
 UPDATE_CLIENTS_FIRST = Remedy(

@@ -40,6 +40,17 @@ def test_steps_restore_min_ready_seconds(operators: Operators, before: tuple, af
     assert read_state(operators) == after
 
 
+@pytest.mark.parametrize("original", [0, 5, 60])
+@pytest.mark.parametrize("values", [(60,), (1,), (10, 45), (30, 60), (60, 30)])
+def test_any_min_ready_seconds_is_restored(operators: Operators, original: int, values: tuple[int, ...]) -> None:
+    lab = operators.lab
+    configure(operators, original)
+    for seconds in (*values, 0):
+        SetMinReadySeconds(CENTRAL, seconds).act(lab, lab.view())
+        assert read_state(operators)[0] == (seconds or original)
+    assert not lab.view().workload(CENTRAL).saved
+
+
 def test_printed_commands_save_and_restore_min_ready_seconds(operators: Operators) -> None:
     configure(operators, 120)
     override, restore = (SetMinReadySeconds(CENTRAL, n).commands(operators.lab.view())[0] for n in (30, 0))

@@ -43,7 +43,9 @@ def test_explain_suggests_closest_id_for_typo() -> None:
         find_explanation("nothing")
 
 
-@pytest.mark.parametrize("name", ["P2", "KICK-HEALTH", "lost-fsync", "laid", "TOLERATES", "BACKUP"])
+@pytest.mark.parametrize(
+    "name", ["P2", "KICK-HEALTH", "lost-fsync", "laid", "TOLERATES", "BACKUP", "ScaleIn", "exposure"]
+)
 def test_explain_knows_terms_that_reports_print(name: str) -> None:
     assert ovnswap("explain", name.lower()).stdout.startswith(f"{name}: ")
 

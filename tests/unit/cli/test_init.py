@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import os
-import runpy
 import subprocess
 import sys
 import tomllib
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 import yaml
 
 from harness.errors import ExitCode
-from harness.lab import Lab
 from harness.rehearsal import corpus
 from harness.util.shipped import shipped_path
 from tests.support.cli import error_message, ovnswap
@@ -24,10 +21,9 @@ from tests.support.paths import ROOT
 def test_init_creates_passing_scenario_and_ci_files(tmp_path: Path) -> None:
     result = ovnswap("init", str(tmp_path))
     assert result.exit_code == 0
-    names = runpy.run_path(str(tmp_path / "scenarios" / "test_replace.py"))
-    with closing(Lab("sim")) as make:
-        names["test_replace_keeps_quorum_and_every_write"](make)
-    assert sum(path.is_file() for path in tmp_path.rglob("*")) == 6
+    command = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "scenarios/test_replace.py"]
+    assert "1 passed" in subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+    assert result.stdout.count("written: ") == 8
     assert len(corpus.load(shipped_path("scenarios/corpus"))) > 50, "the gate's corpus is part of the package"
     assert (tmp_path / "ci" / "gate.sh").stat().st_mode & 0o100
     workflow = (tmp_path / ".github" / "workflows" / "ovnswap-gate.yaml").read_text()

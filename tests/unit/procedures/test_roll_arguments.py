@@ -63,3 +63,11 @@ def test_saved_plan_keeps_omitted_roll_arguments():
     saved = json.dumps(Plan("ours:remove", "remove", OLD, None, (KEEP, WITHOUT_OLD, roll)).as_dict())
 
     assert list_roll_arguments(load(saved)) == [NONE]
+
+
+def test_plan_derives_newcomer_only_for_first_of_two_rollouts():
+    rolls = [steps.RollNextPod(number, 3) for number in (1, 2, 3)]
+
+    plan = Plan("", "add", None, NEW, (LABEL, steps.Scale(CENTRAL, 3), WITH_NEW, *rolls, WITH_NEW, *rolls))
+
+    assert list_roll_arguments(plan) == [JOINS, *[NONE] * 5]

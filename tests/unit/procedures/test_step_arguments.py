@@ -75,6 +75,7 @@ def build_sample(cls: type[Step]) -> Step:
         (lambda: steps.AwaitInOrder(AT_A), ("down", "tuple")),
         (lambda: steps.Scale(CENTRAL, "2"), ("replicas", "integer")),
         (lambda: steps.RollNextPod(0, 3), ("number", "1")),
+        (lambda: steps.RollNextPod(1, 3, apart=(AT_A,)), ("apart", "old and the new node")),
         (lambda: steps.Sleep(float("nan")), ("seconds", "nan")),
         (lambda: steps.AwaitPodOn(healthy(1).nodes[0]), ("node", "Node")),
     ],

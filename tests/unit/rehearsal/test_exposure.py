@@ -110,3 +110,19 @@ def test_rehearse_reports_quorum_loss_during_restart_as_cost_and_passes() -> Non
     seconds = json.loads(replayed.stdout)["secondsWithoutMajority"]
     assert seconds == pytest.approx(restart["longestSecondsWithoutQuorum"], abs=0.1)
     assert seconds > 0
+
+
+@pytest.mark.parametrize(
+    ("memberships", "is_advised"),
+    [(("abc", "ab", "abd"), True), (("abc", "abcd", "abd"), False), (("abc", "ab"), False)],
+    ids=["removes first", "adds first", "only removes"],
+)
+def test_exposure_advises_order_before_more_members_if_replacement_removes_first(memberships, is_advised) -> None:
+    standings = [Standing(tuple(hosts), frozenset(hosts)) for hosts in memberships]
+    standings.append(Standing(standings[-1].members, frozenset("ab")))
+    periods = [Period(step, "", 0.0, (standing, standing), 1.0) for step, standing in enumerate(standings, start=1)]
+
+    exposure = summarize_periods(periods, has_finished=True, is_rebuilt=False)
+
+    labels = [label for label, _ in exposure_facts(exposure, FailureCost())]
+    assert labels == ["exposure", "cost", *(["order"] if is_advised else []), "members"]

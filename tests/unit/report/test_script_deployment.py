@@ -17,14 +17,15 @@ ANNOTATION = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.MIN_READY_SECONDS]
 KUBECTL = """k() {
   case $* in
     patch*) echo "$5" ;;
+    *temporary*) printf %s "$TEMPORARY" ;;
     *annotations*) printf %s "$SAVED" ;;
     *) [ "$CURRENT" != unreadable ] && printf %s "$CURRENT" ;;
   esac
 }"""
 
 
-def run_call(call: str, current: str, saved: str = "") -> subprocess.CompletedProcess[str]:
-    env = {"PATH": os.environ["PATH"], "CURRENT": current, "SAVED": saved}
+def run_call(call: str, current: str, saved: str = "", temporary: str = "") -> subprocess.CompletedProcess[str]:
+    env = {"PATH": os.environ["PATH"], "CURRENT": current, "SAVED": saved, "TEMPORARY": temporary}
     script = f"{required_functions([call])}\n{KUBECTL}\n{call}"
     return subprocess.run(["sh", "-c", script], env=env, capture_output=True, text=True, check=False)
 
@@ -49,6 +50,12 @@ def test_script_saves_and_restores_min_ready_seconds(
     assert result.returncode == 0
     patch = json.loads(result.stdout or "null")
     assert expected == (patch and (patch["spec"]["minReadySeconds"], patch["metadata"]["annotations"][ANNOTATION]))
+
+
+@pytest.mark.parametrize(("current", "expected"), [("60", 7), ("45", None)])
+def test_script_restores_min_ready_seconds_only_from_recorded_temporary_value(current, expected) -> None:
+    patch = json.loads(run_call("restore_min_ready", current, saved="7", temporary="60").stdout or "null")
+    assert expected == (patch and patch["spec"]["minReadySeconds"])
 
 
 @pytest.mark.parametrize(("strategy", "code"), [("0/1", 0), ("0%/1", 0), ("0/2", 1), ("25%/25%", 1), ("/", 1), ("", 1)])

@@ -153,10 +153,13 @@ def format_approval(result: GateResult) -> list[str]:
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
-    """Return the waiver and the approval on which the verdict relies, and the releases that a pass does not cover."""
+    """Return the waiver, handovers and approval on which the verdict relies, and the releases that it omits."""
     limits = []
     if result.waived_steps and not result.has_unaccepted_waiver:
         limits.append(result.waiver_description)
+    if result.handover_runs:
+        skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
+        limits.append(f"the guarded procedure took over in {count_noun(result.handover_runs, 'run')}{skipped}")
     if result.approval:
         limits.append(f"the difference from the baseline is approved in {result.approval}")
     if result.verdict == PASSED and (untested := find_untested_branches(result.tested_releases)):
@@ -199,6 +202,8 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
 def _finding_line(result: GateResult, finding: LintFinding, *, details: bool) -> str:
     location = f"{finding.file}:{finding.line}" if result.subject.file else f"step {finding.line}"
     advice = f" ({clean(finding.why)}) -> {clean(finding.fix)}" if details else ""
+    if result.subject.function is not None and not details:  # The lint of a file has its own `next:` line.
+        advice = f" -> {clean(finding.fix)}"
     return f"{location}: {finding.level}: {finding.rule}: {clean(finding.seen)}{advice}"
 
 
@@ -265,7 +270,7 @@ def format_metrics(metrics: GateMetrics) -> list[str]:
     return [
         f"{metrics.pass_percent:.1f} % of runs passed",
         f"longest write stall {format_stall(metrics)}",
-        f"no fault tolerance for {max_over_clusters(metrics.zero_tolerance_seconds):.0f} s",
+        f"longest exposure {max_over_clusters(metrics.zero_tolerance_seconds):.0f} s (including an operator's pauses)",
         f"no quorum for {max_over_clusters(metrics.quorum_loss_seconds):.0f} s",
     ]
 
@@ -396,6 +401,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "untestedKubeOvnReleases": find_untested_branches(result.tested_releases),
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
+        "handover": {"runs": result.handover_runs, "skippedSteps": list(result.skipped_steps)},
         "sample": result.is_sample,
         "shard": str(result.selection.shard) if result.selection.shard.count > 1 else None,
         "selectedFaults": list(result.selection.faults) or None,

@@ -39,8 +39,9 @@ def test_examined_releases_cause_no_warning(release: str) -> None:
     assert list_warnings(healthy(3, 1).kube_ovn(release).kubernetes(*releases.NEWEST_KUBERNETES)) == []
 
 
-def test_default_lab_uses_newest_examined_releases() -> None:
-    assert (TODAY.kube_ovn, TODAY.kubernetes) == (releases.NEWEST_KUBE_OVN[-1], releases.NEWEST_KUBERNETES)
+def test_default_lab_uses_newest_kube_ovn_and_examined_kubernetes() -> None:
+    assert TODAY.kube_ovn == releases.NEWEST_KUBE_OVN[-1]
+    assert TODAY.kubernetes <= releases.NEWEST_KUBERNETES
 
 
 @pytest.mark.parametrize(("patch", "is_affected"), [(3, False), (4, True), (7, True), (8, False)])

@@ -1,0 +1,148 @@
+"""A plain list of steps with ``@resumable`` survives interruptions, and no step of its author is dropped silently."""
+
+from __future__ import annotations
+
+import json
+import re
+import runpy
+from contextlib import closing, nullcontext
+from dataclasses import replace
+
+import pytest
+
+from harness import ClusterSpec, Plan, Refused, create_cluster, resumable, run, scenario
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY
+from harness.errors import ExitCode, NothingToDo, StepFailed
+from harness.procedures import guarded, steps
+from harness.runner.journal import MemoryJournal
+from tests.support.cli import ovnswap
+from tests.support.paths import ROOT
+from tests.support.views import B, C, D, healthy
+
+replace_node = runpy.run_path(str(ROOT / "examples" / "runbooks" / "replacement.py"))["replace"]
+EARLY, FINAL = steps.Cordon(C), steps.RestartRollout("Deployment", "kube-ovn-pinger")
+
+
+@resumable
+def remove_with_own_steps(view, name):
+    plan = guarded.remove(healthy(3).view(), name)
+    return Plan("", "remove", plan.old, None, (steps.Cordon(name), *plan.steps, FINAL))
+
+
+@resumable
+def remove_after_sleep(view, name):
+    plan = guarded.remove(view, name)
+    return Plan("", "remove", plan.old, None, (steps.Sleep(7), *plan.steps))
+
+
+def remove_plainly(view, name):
+    """Run the tutorial's last procedure."""
+    *_, source = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "tutorial.md").read_text("utf-8"))
+    namespace = {}
+    exec(source, namespace)
+    return namespace["remove"](view, name)
+
+
+def test_own_plan_is_used_on_healthy_cluster():
+    plan = remove_with_own_steps(healthy(3).view(), C)
+
+    assert (plan.handover, plan.steps[0]) == (None, EARLY)
+
+
+@pytest.mark.parametrize(
+    "cluster", [healthy(3).kill(C), healthy(3).label(C, None)], ids=["old node is down", "old node is unlabeled"]
+)
+def test_handover_keeps_final_steps_and_names_skipped_steps(cluster):
+    view = cluster.view()
+
+    plan = remove_with_own_steps(view, C)
+
+    assert plan.steps == (*guarded.remove(view, C).steps, FINAL)
+    assert any(EARLY.title in skipped and "test_resumable.py" in skipped for skipped in plan.handover.evidence)
+    assert EARLY.title in plan.handover.why
+
+
+def test_handover_of_membership_steps_skips_nothing():
+    assert replace_node(healthy(3, 1).kill(B).view(), B, D).handover.evidence == ()
+
+
+def test_handover_reports_unknown_steps_if_function_cannot_handle_state():
+    @resumable
+    def remove(view, name):
+        raise KeyError(name)
+
+    assert "KeyError" in remove(healthy(3).kill(C).view(), C).handover.why
+    with pytest.raises(KeyError):
+        remove(healthy(3).view(), C)
+
+
+def test_handover_does_not_bypass_refusal_of_function():
+    @resumable
+    def remove(view, name):
+        raise Refused("outside the maintenance window")
+
+    with pytest.raises(Refused, match="window"):
+        remove(healthy(3).kill(C).view(), C)
+
+
+def test_function_receives_options_only_if_it_declares_them():
+    @resumable
+    def remove(view, name, options):
+        return replace(guarded.remove(view, name), notes=(str(options.accept_stall),))
+
+    options = guarded.PlanOptions(accept_stall=True)
+    assert remove(healthy(3).view(), C, options).notes == ("True",)
+    assert remove_with_own_steps(healthy(3).view(), C, options).handover is None
+
+
+def test_function_name_must_contain_verb():
+    with pytest.raises(ValueError, match="remove, add and replace"):
+        resumable(lambda view, name: None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [6, 9, 15, 19, 21, 25, 26, 28, 33])
+def test_example_replacement_finishes_after_interruption(count):
+    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=TODAY))) as cluster:
+        plan = replace_node(cluster.view(), B, D)
+        run(cluster, replace(plan, steps=plan.steps[:count]))
+
+        outcome = scenario.swap(cluster, replace_node(cluster.view(), B, D))
+
+        scenario.assert_quorum_never_lost(outcome)
+        with pytest.raises(NothingToDo):
+            guarded.replace(cluster.view(), B, D)
+
+
+def test_journal_records_skipped_steps():
+    journal = MemoryJournal()
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=TODAY))) as cluster:
+        scenario.power_off(cluster, C)
+        plan = remove_after_sleep(cluster.view(), C)
+        run(cluster, replace(plan, steps=plan.steps[:1]), journal=journal)
+
+    assert steps.Sleep(7).title in json.dumps(journal.events[0]["handover"])
+
+
+@pytest.mark.slow
+def test_gate_verdict_names_skipped_steps(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    options = ("--members", "3", "--runs", "12", "--faults", "operator-dies", "--replays", "0", "--jobs", "1")
+
+    result = ovnswap("gate", f"{__name__}:remove_after_sleep", *options, "-o", "json")
+
+    assert result.exit_code == ExitCode.OK, result.output
+    (subject,) = json.loads(result.stdout)["subjects"]
+    assert subject["handover"]["runs"] > 0
+    assert [steps.Sleep(7).title in step for step in subject["handover"]["skippedSteps"]] == [True]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["", "our runbook", "documented"])
+def test_scenario_uses_start_guard_unless_plan_stands_for_manual_commands(name):
+    spec = ClusterSpec(members=3, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+    with closing(create_cluster("sim", spec)) as cluster:
+        plan = replace(remove_plainly(cluster.view(), scenario.target(cluster, "leads-both")), procedure=name)
+
+        with pytest.raises(StepFailed) if name == "documented" else nullcontext():
+            scenario.assert_end(scenario.swap(cluster, plan))
