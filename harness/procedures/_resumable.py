@@ -25,6 +25,7 @@ _MEMBERSHIP_STEPS = (
     *(steps.SetMinReadySeconds, steps.PauseRollout, steps.ResumeRollout, steps.RolloutStatus, steps.RollNextPod),
     *(steps.KeepPodForLast, steps.KeepTogether, steps.Scale, steps.ScaleIn, steps.MakeRoom, steps.Label, steps.Unlabel),
     *(steps.Kick, steps.Remove, steps.ClearFiles, steps.SetEnv, steps.AwaitClients, steps.RestartOutdated),
+    *(steps.CheckDirectory, steps.RemoveDirectory, steps.ListPods, steps.ShowStatus),
 )
 """The steps whose work the guarded procedure does too, if they concern ovn-central or its addresses."""
 
@@ -108,9 +109,20 @@ def _hand_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView
         if step in unmatched:
             unmatched.remove(step)
         elif not (_is_membership_step(step, view) or step.satisfied(view)):
-            skipped_steps.append(f"{step.title} ({step.origin})" if step.origin else step.title)
+            skipped_steps.append(_describe_step(step))
     checks = (*plan.checks, *own_plan.checks, _build_warning(seen, tuple(skipped_steps)))
     return replace(plan, steps=(*plan.steps, *final_steps), checks=checks)
+
+
+def list_unfinished_steps(remaining: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
+    """Return the author's steps among ``remaining`` that no rerun executes, because the change itself is complete."""
+    return tuple(
+        _describe_step(step) for step in remaining if not (_is_membership_step(step, view) or step.satisfied(view))
+    )
+
+
+def _describe_step(step: Step) -> str:
+    return f"{type(step).__name__} at {step.origin}" if step.origin else step.title
 
 
 def _build_warning(seen: str, skipped: tuple[str, ...]) -> Check:
@@ -123,7 +135,10 @@ def _build_warning(seen: str, skipped: tuple[str, ...]) -> Check:
 
 
 def _is_membership_step(step: Step, view: ClusterView) -> bool:
-    workloads = (CENTRAL, *(client.name for client in lookup.find_clients(view)))
+    clients = lookup.find_clients(view)
+    if isinstance(step, steps.DeletePods):
+        return any(client.app == step.app for client in clients)
+    workloads = (CENTRAL, *(client.name for client in clients))
     return (
         isinstance(step, _MEMBERSHIP_STEPS)
         and getattr(step, "workload", CENTRAL) in workloads

@@ -25,8 +25,10 @@ from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, _find_method
 from harness.invariants import Violation
 from harness.procedures import mutations
+from harness.procedures._resumable import list_unfinished_steps
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps import Step
 from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal._waiver import StallWaiver
@@ -226,6 +228,9 @@ class RehearsalRun:
         self._history: History | None = None
         self._has_healed = False
         self._skipped_steps: tuple[str, ...] | None = None
+        self._steps: tuple[Step, ...] = ()
+        self._remaining: tuple[Step, ...] = ()
+        """The steps of a user's procedure in the latest attempt, and those of them that have not finished."""
         self._has_lost_quorum_permanently = False
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
@@ -288,19 +293,28 @@ class RehearsalRun:
                 raise
             self._trace.record_planning_error(self._lab.now(), error)
             # On a retry, an error from planning means that the work is complete or that the command cannot be rerun.
+            if isinstance(error, NothingToDo) and (left := list_unfinished_steps(self._remaining, self._lab.view())):
+                self._add_skipped_steps(left, f"the change is complete, so the rerun skips: {'; '.join(left)}")
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
         if (handover := plan.handover) is not None and not plan.refusals:
-            self._skipped_steps = tuple(dict.fromkeys((*(self._skipped_steps or ()), *handover.evidence)))
-            self._timeline.log_event(self._lab.now(), f"{handover.seen} ({handover.why})")
+            self._add_skipped_steps(handover.evidence, f"{handover.seen} ({handover.why})")
+        self._steps = plan.steps if is_python_procedure(plan.procedure) else ()
+        self._remaining = self._steps
         self._waiver.start_attempt(plan.steps)
         attempt = session.attempt(plan, watch=self._watch, pace=Pace(self._case.pace))
         if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
             raise KeyboardInterrupt from None
         self._record_outcome(attempt.outcome, attempt.reason, session.acts)
 
+    def _add_skipped_steps(self, skipped: tuple[str, ...], event: str) -> None:
+        self._skipped_steps = tuple(dict.fromkeys((*(self._skipped_steps or ()), *skipped)))
+        self._timeline.log_event(self._lab.now(), event)
+
     def _watch(self, progress: Progress) -> None:
+        has_ended = progress.kind in ("done", "skipped")
+        self._remaining = self._steps[progress.number if has_ended else progress.number - 1 :]
         self._waiver.watch(progress)
         self._injector.watch(progress)
 

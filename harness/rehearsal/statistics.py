@@ -52,6 +52,11 @@ class FailureGroup:
     attribution_reason: str = ""
     ovs_bug: str = ""
 
+    @property
+    def example(self) -> str:
+        """The failure message of ``shortest_run``, with its names and IDs."""
+        return self.shortest_run.reasons[1 if self.attribution_reason else 0]
+
 
 class RehearsalTally:
     """The running totals of a rehearsal's results.

@@ -142,7 +142,7 @@ def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iter
 def _other_failures_table(rehearsal: Rehearsal, recorded_count: int) -> Table:
     """Return a table of the failures after the first ``recorded_count``, which are the ones with a timeline."""
     rows = tuple(
-        (failure.verdict.value, str(failure.count), clean(failure.words))
+        (failure.verdict.value, str(failure.count), clean(failure.example))
         for failure in rehearsal.tally.failures[recorded_count:]
     )
     return Table("Failures without a timeline", ("outcome", "runs", "description"), rows, frozenset(range(len(rows))))

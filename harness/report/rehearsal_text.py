@@ -168,7 +168,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
-        lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.words)}"]
+        lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"]
         lines += [f"  {line}" for line in explanation_lines(failure.shortest_run)]
         if details:
             lines += ["  event log:", *(f"    {line}" for line in event_log_lines(failure.shortest_run))]
@@ -291,7 +291,7 @@ def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
     for failure in tally.attributed_failures:
         faults = _list_faults(failure)
         first = ", ".join(str(fault) for fault in failure.shortest_run.case.hits)
-        lines.append(f"    {_format_count(failure.count)} ({faults}), for example at {first}: {clean(failure.words)}")
+        lines.append(f"    {_format_count(failure.count)} ({faults}), for example at {first}: {clean(failure.example)}")
         lines.append(f"        {failure.attribution_reason}")
     return lines
 

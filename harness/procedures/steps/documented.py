@@ -110,7 +110,10 @@ class Kick(Removal):
 
 @dataclass(frozen=True)
 class ConfirmKicked(_StatusStep):
-    """Repeat ``kubectl ko nb|sb status`` until the kicked server is no longer listed."""
+    """Repeat ``kubectl ko nb|sb status`` until the kicked server is no longer listed.
+
+    That does not prove that the removal is committed, so prefer :class:`Remove`.
+    """
 
     address: str
     safe_point: ClassVar[bool] = False

@@ -54,12 +54,15 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import word
 from harness.util.tagged_text import tag
 
+_DEFAULT_PROGRESS_DEADLINE = 600
+
 
 @dataclass(frozen=True)
 class SetMinReadySeconds(Step):
     """Set ``minReadySeconds``, which delays the rollout's next pod deletion and restarts no pod.
 
-    With ``seconds`` 0, the step restores the value from before the run, which an annotation on the Deployment holds.
+    The guarded procedure uses 30, also after a handover. With ``seconds`` 0, the step restores the value from before
+    the run, which an annotation on the Deployment holds.
     """
 
     workload: str
@@ -106,6 +109,15 @@ class SetMinReadySeconds(Step):
         if not self.seconds:
             return frozenset(), frozenset({"minReadySeconds"})
         return frozenset({"labels"}), frozenset({"minReadySeconds", f"pods {self.workload}"})
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        workload = view.workload(self.workload)
+        settings = workload.settings if workload is not None else None
+        deadline = (settings.progress_deadline if settings is not None else None) or _DEFAULT_PROGRESS_DEADLINE
+        if self.seconds < deadline:
+            return None
+        seen = f"minReadySeconds {self.seconds} is not below progressDeadlineSeconds {deadline}"
+        return Problem(seen, why="Kubernetes rejects such a value", todo="use a lower value, such as 30", fatal=True)
 
     def undo(self, view: ClusterView) -> str:
         return SetMinReadySeconds(self.workload, 0).commands(view)[0]

@@ -128,7 +128,11 @@ FOR_END_STATE = {
     "scale": Remedy("scale ovn-central to the number of final members", "Scale, ScaleIn"),
     "pause": Remedy("resume the rollout before the procedure ends", "ResumeRollout"),
     "patch_rollout": Remedy("restore minReadySeconds before the procedure ends", "SetMinReadySeconds"),
-    "remove_directory": Remedy("delete the old node's files after its pod has stopped", "ClearFiles"),
+    "remove_directory": Remedy(
+        "clear the old node's files after its pod has stopped, and before the last client is updated, because a rerun "
+        "does nothing after that",
+        "ClearFiles",
+    ),
     "kick": Remedy("kick the departing member from both databases, and no other member", "Remove"),
 }
 """The fix for a wrong end state, by the executor method that sets that part of the state."""

@@ -97,3 +97,8 @@ def test_zero_restores_min_ready_seconds_after_any_values(workload, values):
         for seconds in (*values, 0):
             steps.SetMinReadySeconds(workload, seconds).act(cluster, cluster.view())
             assert cluster.view().workload(workload).min_ready_seconds == seconds
+
+
+@pytest.mark.parametrize(("seconds", "is_blocked"), [(599, False), (600, True)])
+def test_min_ready_seconds_must_be_below_progress_deadline(seconds, is_blocked):
+    assert (steps.SetMinReadySeconds(CENTRAL, seconds).blocked(healthy(3).view()) is not None) == is_blocked

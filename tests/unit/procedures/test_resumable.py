@@ -35,6 +35,12 @@ def remove_after_sleep(view, name):
     return Plan("", "remove", plan.old, None, (steps.Sleep(7), *plan.steps))
 
 
+@resumable
+def remove_then_cordon(view, name):
+    plan = guarded.remove(view, name)
+    return Plan("", "remove", plan.old, None, (*plan.steps, steps.Cordon(name)))
+
+
 def remove_plainly(view, name):
     """Run the tutorial's last procedure."""
     *_, source = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "tutorial.md").read_text("utf-8"))
@@ -58,8 +64,8 @@ def test_handover_keeps_final_steps_and_names_skipped_steps(cluster):
     plan = remove_with_own_steps(view, C)
 
     assert plan.steps == (*guarded.remove(view, C).steps, FINAL)
-    assert any(EARLY.title in skipped and "test_resumable.py" in skipped for skipped in plan.handover.evidence)
-    assert EARLY.title in plan.handover.why
+    assert [bool(re.match(r"Cordon at .*test_resumable.py", step)) for step in plan.handover.evidence] == [True]
+    assert plan.handover.evidence[0] in plan.handover.why
 
 
 def test_handover_of_membership_steps_skips_nothing():
@@ -121,7 +127,7 @@ def test_journal_records_skipped_steps():
         plan = remove_after_sleep(cluster.view(), C)
         run(cluster, replace(plan, steps=plan.steps[:1]), journal=journal)
 
-    assert steps.Sleep(7).title in json.dumps(journal.events[0]["handover"])
+    assert "Sleep at" in json.dumps(journal.events[0]["handover"])
 
 
 @pytest.mark.slow
@@ -134,7 +140,18 @@ def test_gate_verdict_names_skipped_steps(monkeypatch):
     assert result.exit_code == ExitCode.OK, result.output
     (subject,) = json.loads(result.stdout)["subjects"]
     assert subject["handover"]["runs"] > 0
-    assert [steps.Sleep(7).title in step for step in subject["handover"]["skippedSteps"]] == [True]
+    assert ["Sleep at" in step for step in subject["handover"]["skippedSteps"]] == [True]
+
+
+@pytest.mark.parametrize(("fault", "is_reported"), [("operator-dies", True), ("crash@nb-leader", False)])
+def test_rehearsal_names_final_step_that_rerun_of_complete_change_skips(monkeypatch, fault, is_reported):
+    monkeypatch.chdir(ROOT)
+    arguments = (f"{__name__}:remove_then_cordon", C, "--backend", "sim")
+    last = len(json.loads(ovnswap("plan", *arguments, "-o", "json").stdout)["steps"])
+
+    result = ovnswap("rehearse", *arguments, "--at", f"{last}:before:{fault}")
+
+    assert ("skips: Cordon at" in result.stdout, result.exit_code) == (is_reported, ExitCode.OK)
 
 
 @pytest.mark.slow

@@ -159,7 +159,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(result.waiver_description)
     if result.handover_runs:
         skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
-        limits.append(f"the guarded procedure took over in {count_noun(result.handover_runs, 'run')}{skipped}")
+        limits.append(f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}{skipped}")
     if result.approval:
         limits.append(f"the difference from the baseline is approved in {result.approval}")
     if result.verdict == PASSED and (untested := find_untested_branches(result.tested_releases)):
