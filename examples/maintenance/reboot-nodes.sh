@@ -28,3 +28,14 @@ for node in "$@"; do
   k wait --for=condition=Ready "node/$node" --timeout=10m
   k uncordon "$node"
 done
+
+# The Node is Ready before its member has caught up, and no later check waits for the last one.
+tries=0
+until ovnswap status --exit-code >/dev/null; do
+  tries=$((tries + 1))
+  if [ "$tries" -gt 60 ]; then
+    echo "ovn-central is not healthy 10 minutes after the last reboot: run ovnswap status" >&2
+    exit 1
+  fi
+  sleep 10
+done

@@ -39,3 +39,14 @@
       until: after.rc == 0 and after.stdout != before.stdout
       retries: 30
       delay: 30
+
+    - name: Wait until the last member has caught up
+      ansible.builtin.command:
+        argv: [ovnswap, status, --exit-code]
+      delegate_to: localhost
+      when: inventory_hostname == ansible_play_hosts_all[-1]
+      changed_when: false
+      register: status
+      until: status.rc == 0
+      retries: 30
+      delay: 20

@@ -19,6 +19,8 @@ from harness.cluster.procedure_names import PlanVerb
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
 
+EXPIRY_ANNOTATION = "ovnswap/expires"
+"""The Lease's annotation with the Unix time at which its holder expires. A shell cannot easily parse renewTime."""
 LEASE, ANNOTATION = "ovnswap", "ovnswap/runs"
 """The Lease and the annotation that store the records."""
 

@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from harness.cluster import ClusterView
+from harness.cluster import CENTRAL, ClusterView, kube_objects
 from harness.cluster._acceptance import Acceptance
+from harness.cluster.addresses import split_list
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import Locked
 from harness.operations import connection
 from harness.operations._evidence import add_evidence
 from harness.operations.history import unfinished_change
-from harness.procedures._node_stop import check_live_stop, prepare_stop
-from harness.procedures._stop_checks import is_allowed, resolve_nodes, select_members
+from harness.procedures._node_stop import check_live_stop, check_stop_quickly, prepare_stop
+from harness.procedures._stop_checks import (
+    NO_MEMBER,
+    check_deletion,
+    check_stop,
+    is_allowed,
+    report_no_member,
+    resolve_nodes,
+    select_members,
+)
 from harness.util.phrases import join_names
+from harness.util.quoting import word
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -24,48 +35,89 @@ LOCK = "LOCK"
 _OVERLAP = "two members could go down at the same time"
 
 
-def check_cluster_stop(
-    executor: KubernetesExecutor, names: Sequence[str], accepted: tuple[Acceptance, ...] = ()
-) -> list[Check]:
-    """Return the checks for stopping the nodes ``names`` now. This changes nothing."""
+@dataclass(frozen=True, slots=True)
+class StopRequest:
+    """The nodes that are to stop, and the options of the same name."""
+
+    names: tuple[str, ...]
+    accepted: tuple[Acceptance, ...] = ()
+    accept_stall: bool = False
+    is_quick: bool = False
+    is_permanent: bool = False
+
+
+def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> list[Check]:
+    """Return the checks for stopping the nodes now. This changes nothing."""
+    if request.is_permanent:
+        view = executor.view()
+        return check_deletion(view, resolve_nodes(view, request.names))
+    if _are_unrelated(executor, request.names):
+        return [report_no_member(name) for name in sorted(set(request.names))]
     view = executor.view()
-    members = _member_names(view, names)
+    members = _member_names(view, request.names)
     if not members:
-        return check_live_stop(executor, names)
+        return check_stop(view, resolve_nodes(view, request.names))
     lock = _check_lock(executor, view, members)
     if lock.verdict != OK:
         return [lock]
-    checks = check_live_stop(executor, names, partial(_verify_files, executor, accepted))
+    if request.is_quick:
+        view = add_evidence(executor, view, accepted=request.accepted)
+        return [lock, *check_stop_quickly(view, resolve_nodes(view, request.names), accept_stall=request.accept_stall)]
+    verify_files = partial(_verify_files, executor, request.accepted)
+    checks = check_live_stop(executor, request.names, verify_files, accept_stall=request.accept_stall)
     return [_check_lock(executor, executor.view(), members), *checks]  # The lock may have been taken in the meantime.
 
 
-def prepare_cluster_stop(
-    executor: KubernetesExecutor, names: Sequence[str], hold_seconds: int, accepted: tuple[Acceptance, ...] = ()
-) -> list[Check]:
-    """Reserve the lock for the nodes ``names`` and move the leaderships off them, if they may stop.
+def _are_unrelated(executor: KubernetesExecutor, names: Sequence[str]) -> bool:
+    """Check that no named node has ovn-central's label, one of its pods or an address in NODE_IPS.
+
+    A server runs only in such a pod, so this needs no exec. Every node of a fleet may make this check every minute.
+    """
+    objects, installation = executor.objects, executor.installation
+    deployment = objects.find("Deployment", installation.namespace, CENTRAL)
+    if deployment is None:
+        return False
+    central = kube_objects.parse_workload("Deployment", deployment, installation.container)
+    listed = split_list(central.env.get("NODE_IPS", ""))
+    for name in names:
+        if (item := objects.find("Node", "", name)) is None:
+            return False  # The name may be an address.
+        node = kube_objects.parse_node(item, listed)
+        if node.address in listed or node.labels.get(installation.label[0]) == installation.label[1]:
+            return False
+        if objects.list("Pod", installation.namespace, f"app={CENTRAL}", f"spec.nodeName={name}"):
+            return False
+    return True
+
+
+def prepare_cluster_stop(executor: KubernetesExecutor, request: StopRequest, hold_seconds: int) -> list[Check]:
+    """Reserve the lock for the nodes and move the leaderships off them, if they may stop.
 
     The checks are repeated under the lock, because another caller may have stopped a node since the first check. The
     executor releases the lock when it is closed, unless every check has passed.
     """
     from harness.executors.kube._reservation import StopReservation
 
-    checks = check_cluster_stop(executor, names, accepted)
-    members = _member_names(executor.view(), names)
-    if not is_allowed(checks) or not members:
+    if not _are_unrelated(executor, request.names):  # Other nodes of a fleet need no permission to change anything.
+        executor.require("observe", "operate")
+    checks = check_cluster_stop(executor, request)
+    if not is_allowed(checks) or all(check.id == NO_MEMBER for check in checks):
         return checks
+    members = _member_names(executor.view(), request.names)
     reservation = StopReservation(executor.api, executor.installation.namespace, members, hold_seconds)
     try:
         reservation.acquire()
     except Locked as error:
         return [Check(LOCK, REFUSED, error.seen, _OVERLAP, error.todo)]
     executor.lock = reservation
-    checks = prepare_stop(executor, names, partial(_verify_files, executor, accepted))
+    verify_files = partial(_verify_files, executor, request.accepted)
+    checks = prepare_stop(executor, request.names, verify_files, accept_stall=request.accept_stall)
     if not is_allowed(checks):
         return checks
     reservation.grant()
     seen = (
-        f"reserved until {join_names(members)} has rebooted, for at most {hold_seconds} s; "
-        f"to release it earlier: ovnswap lock release --run-id {reservation.run_id}"
+        f"reserved until {join_names(members)} has rebooted, for at most {reservation.seconds} s; "
+        f"to release it earlier: ovnswap lock release --run-id {word(reservation.run_id)}"
     )
     return [Check(LOCK, OK, seen), *checks]
 

@@ -90,7 +90,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     """Return the change that is in progress or unfinished on this cluster, or None."""
     holder, runs = connection.read_lock(executor)
     if holder is not None and holder.stopping:
-        return IncompleteChange(f"locked by {holder.describe()}", holder.release_advice, live=True)
+        seen = f"locked by {holder.describe()}"
+        return IncompleteChange(seen, holder.release_advice, live=True, nodes=holder.stopping, is_reservation=True)
     if holder is not None and holder.is_active:
         current = next((record for record in runs if record.run_id == holder.run_id), None)
         prefix = f"{current.words}, by " if current is not None else "no changes yet, started by "

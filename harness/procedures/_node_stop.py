@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from harness.cluster import DATABASES, ClusterView, Node
+from harness.cluster import DATABASES, ClusterView, Node, health
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executor import Executor, WaitTimeout, _check_file
 from harness.procedures._replication_watch import INTERVAL, ReplicationWatch
-from harness.procedures._stop_checks import check_stop, is_allowed, resolve_nodes, select_members
+from harness.procedures._stop_checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
 from harness.util.phrases import join_names
 
@@ -30,20 +30,32 @@ FileCheck = Callable[[ClusterView], ClusterView]
 """A function that checks the members' files, and returns a new view that includes the results."""
 
 
-def check_live_stop(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+def check_live_stop(
+    executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None, *, accept_stall: bool = False
+) -> list[Check]:
     """Return the checks for stopping the nodes ``names``. This changes nothing.
 
     Servers need some time to notice a broken connection, so a yes must hold again after :func:`observe`.
     """
     view = executor.view()
     nodes = resolve_nodes(view, names)
-    checks = check_stop(view, nodes)
+    checks = check_stop(view, nodes, accept_stall=accept_stall)
     if not is_allowed(checks) or not select_members(view, nodes):
         return checks
     watch = ReplicationWatch()
     for pause in observe(executor, watch):
         executor.sleep(pause)
-    return check_stop_once(executor, names, verify_files, watch.slow_hosts)
+    return check_stop_once(executor, names, verify_files, watch.slow_hosts, accept_stall=accept_stall)
+
+
+def check_stop_quickly(view: ClusterView, nodes: Sequence[Node], *, accept_stall: bool = False) -> list[Check]:
+    """Return the checks that need only ``view``, for callers that poll. They do not replace :func:`check_live_stop`."""
+    checks = check_stop(view, nodes, accept_stall=accept_stall)
+    if not select_members(view, nodes):
+        return checks
+    seen = "--quick does not verify the database files, and does not observe the connections"
+    warning = Check(RESTART, WARN, seen, todo="run ovnswap apply stop before the node goes down")
+    return [*(check for check in checks if (check.id, check.verdict) != (RESTART, OK)), warning]
 
 
 def observe(executor: Executor, watch: ReplicationWatch) -> Iterator[float]:
@@ -72,6 +84,8 @@ def check_stop_once(
     names: Sequence[str],
     verify_files: FileCheck | None = None,
     slow_hosts: frozenset[str] = frozenset(),
+    *,
+    accept_stall: bool = False,
 ) -> list[Check]:
     """Return the checks for stopping the nodes ``names``, from the cluster's current state alone.
 
@@ -80,11 +94,11 @@ def check_stop_once(
     """
     view = executor.view()
     nodes = resolve_nodes(view, names)
-    checks = check_stop(view, nodes, slow_hosts=slow_hosts)
+    checks = check_stop(view, nodes, slow_hosts=slow_hosts, accept_stall=accept_stall)
     if not is_allowed(checks) or not select_members(view, nodes):
         return checks
     view = verify_files(view) if verify_files is not None else _with_file_checks(executor, view)
-    return check_stop(view, nodes, slow_hosts=slow_hosts)
+    return check_stop(view, nodes, slow_hosts=slow_hosts, accept_stall=accept_stall)
 
 
 def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
@@ -101,23 +115,27 @@ def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
 
 
 def request_transfers(executor: Executor, nodes: Sequence[Node]) -> bool:
-    """Ask each leader on ``nodes`` to transfer leadership. Return whether both leaders were already elsewhere."""
+    """Ask each leader on ``nodes`` to transfer leadership. Return whether no transfer is needed or possible."""
     view = executor.view()
     leaders = find_leader_hosts(view)
     stopping = {node.address for node in nodes}
+    if stopping >= health.all_member_hosts(view):
+        return True
     for database, host in leaders.items():
         if host in stopping:
             request_transfer(executor, view, database)
     return len(leaders) == len(DATABASES) and stopping.isdisjoint(leaders.values())
 
 
-def prepare_stop(executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None) -> list[Check]:
+def prepare_stop(
+    executor: Executor, names: Sequence[str], verify_files: FileCheck | None = None, *, accept_stall: bool = False
+) -> list[Check]:
     """Move both leaderships off the nodes ``names`` if they may stop, and return the checks of the resulting state.
 
     Call :func:`check_live_stop` first. OVSDB chooses the new leader, so a transfer may have to be repeated. A leader
     that stays is only a warning, because its stop costs one election.
     """
-    checks = check_stop_once(executor, names, verify_files)
+    checks = check_stop_once(executor, names, verify_files, accept_stall=accept_stall)
     view = executor.view()
     members = select_members(view, resolve_nodes(view, names))
     if not is_allowed(checks) or not members:
@@ -126,12 +144,15 @@ def prepare_stop(executor: Executor, names: Sequence[str], verify_files: FileChe
         executor.wait(lambda: request_transfers(executor, members), TRANSFER_TIMEOUT, "the leadership transfers")
     with suppress(WaitTimeout):
         executor.wait(lambda: has_settled(executor.view(), members), SETTLE_TIMEOUT, "the new leaders")
-    return [*check_stop_once(executor, names, verify_files), check_leaders(executor.view(), members)]
+    return [
+        *check_stop_once(executor, names, verify_files, accept_stall=accept_stall),
+        check_leaders(executor.view(), members),
+    ]
 
 
 def has_settled(view: ClusterView, members: Sequence[Node]) -> bool:
     """Check that the servers follow the new leaders, and that the labels which the Services select have moved."""
-    checks = check_stop(view, members)
+    checks = check_stop(view, members, accept_stall=True)  # The caller's final check decides on a stall.
     return is_allowed(checks) and all(check.id != "leader-label" for check in checks)
 
 

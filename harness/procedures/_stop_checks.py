@@ -1,7 +1,8 @@
 """Decide whether nodes may go down now, for example for a reboot. These are pure functions of a view.
 
 Every blocking finding refuses the stop, unless it concerns only members that stay up. Those members are not counted
-toward quorum. A member that lags may not stop either, because the cause can be a full disk.
+toward quorum. A member that lags may not stop either, because the cause can be a full disk. A member that is already
+down may stop, because a reboot is the usual cure.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from harness.procedures import diagnosis
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.util.phrases import join_names
+from harness.util.quoting import word
 
 QUORUM, RESTART, NO_MEMBER = "Q-STOP", "RESTART", "NO-MEMBER"
 """The IDs of the checks in this module."""
@@ -73,19 +75,47 @@ def is_allowed(checks: Iterable[Check]) -> bool:
     return all(check.verdict != REFUSED for check in checks)
 
 
+def check_deletion(view: ClusterView, nodes: Sequence[Node]) -> list[Check]:
+    """Return the checks for stopping ``nodes`` permanently. Only a leader can confirm that they are not members."""
+    for database in DATABASES:
+        if problems := health.leader_problems(view, database):
+            why = "the membership cannot be verified, and a node may have the last copy of the data"
+            return [Check(NO_MEMBER, REFUSED, problems[0], why, "ovnswap status")]
+    members, checks = select_members(view, nodes), []
+    for node in nodes:
+        if node in members:
+            seen = f"{node.name} is still a member of nb or sb, is in NODE_IPS, or has an {CENTRAL} pod"
+            todo = f"ovnswap plan replace {word(node.name)} --with SPARE"
+            checks.append(Check(NO_MEMBER, REFUSED, seen, "the cluster would stay less fault tolerant", todo))
+        else:
+            checks.append(Check(NO_MEMBER, OK, f"neither nb nor sb lists {node.name}, so it may be deleted"))
+    return checks
+
+
+def report_no_member(name: str) -> Check:
+    return Check(NO_MEMBER, OK, f"{name} runs no member of nb or sb")
+
+
 def check_stop(
-    view: ClusterView, nodes: Sequence[Node], files: Files | None = None, slow_hosts: frozenset[str] = frozenset()
+    view: ClusterView,
+    nodes: Sequence[Node],
+    files: Files | None = None,
+    slow_hosts: frozenset[str] = frozenset(),
+    *,
+    accept_stall: bool = False,
 ) -> list[Check]:
     """Return the checks for stopping ``nodes`` together. ``view`` must include the results of the file checks.
 
-    The members at ``slow_hosts`` were seen to replicate slowly, and do not count toward quorum.
+    The members at ``slow_hosts`` were seen to replicate slowly, and do not count toward quorum. ``accept_stall`` allows
+    the quorum loss that the stop of one of at most two members causes.
     """
     members = select_members(view, nodes)
-    checks = [Check(NO_MEMBER, OK, f"{node.name} runs no member of nb or sb") for node in nodes if node not in members]
+    checks = [report_no_member(node.name) for node in nodes if node not in members]
     if not members:
         return checks
     stopping = frozenset(node.address for node in members)
     staying = health.all_member_hosts(view) - stopping
+    down = {node.address for node in members if _is_already_down(view, node)}
     unreliable = set(slow_hosts)
     for host in sorted(slow_hosts & staying):
         checks.append(
@@ -99,14 +129,40 @@ def check_stop(
             checks.append(_as_refusal(finding))
         elif finding.verdict != REFUSED:
             checks.append(finding)
-        elif finding.hosts and staying.issuperset(finding.hosts) and not finding.forbids_all:
+        elif finding.hosts and (staying | down).issuperset(finding.hosts) and not finding.forbids_all:
             unreliable.update(finding.hosts)
             checks.append(_as_warning(finding))
         else:
             checks.append(_as_refusal(finding))
-    checks += [_check_quorum(view, database, stopping, staying - unreliable) for database in DATABASES]
-    checks += [_check_restart(view, node, slow_hosts) for node in members]
+    checks += [_check_quorum(view, database, stopping, staying - unreliable, accept_stall) for database in DATABASES]
+    for node in members:
+        if node.address in down:
+            seen = f"the member on {node.name} is already down, so its files were not verified"
+            todo = "if it does not return after the reboot: ovnswap status"
+            checks.append(Check(RESTART, WARN, seen, todo=todo, hosts=(node.address,)))
+        else:
+            checks.append(_check_restart(view, node, slow_hosts))
     return checks
+
+
+def _is_already_down(view: ClusterView, node: Node) -> bool:
+    """Check that no server on ``node`` responds to a query, and that the leaders have lost contact with them too.
+
+    A server that only ovnswap cannot reach may have a damaged file, so it counts only if the operator accepts that.
+    """
+    if any(name == node.name for database in DATABASES for name, _ in view.statuses(database)) or view.unknown:
+        return False
+    if Acceptance(FILE_NOT_VERIFIED, node.name) in view.accepted:
+        return True
+    leaders = [view.leader(database) for database in DATABASES]
+    return all(leader is not None and not _is_in_contact(leader[1], node.address) for leader in leaders)
+
+
+def _is_in_contact(leader: MemberStatus, host: str) -> bool:
+    return any(
+        entry.is_self or (entry.last_msg_ms is not None and entry.last_msg_ms < leader.election_timer)
+        for entry in leader.entry_at(host)
+    )
 
 
 def _as_refusal(finding: Check) -> Check:
@@ -117,7 +173,9 @@ def _as_warning(finding: Check) -> Check:
     return Check(finding.id, WARN, finding.seen, "this member does not count toward quorum", hosts=finding.hosts)
 
 
-def _check_quorum(view: ClusterView, database: Database, stopping: frozenset[str], candidates: frozenset[str]) -> Check:
+def _check_quorum(
+    view: ClusterView, database: Database, stopping: frozenset[str], candidates: frozenset[str], accept_stall: bool
+) -> Check:
     """Check that a majority of ``database`` stays up. Only the hosts in ``candidates`` can count."""
     why = "the database would stop accepting writes, and new pods would get no network"
     problems = health.leader_problems(view, database) or health.connection_problems(view, database, stopping)
@@ -132,12 +190,14 @@ def _check_quorum(view: ClusterView, database: Database, stopping: frozenset[str
     missing = [view.name_at(host) for host in members if host not in voters and host not in stopping]
     if missing:
         seen += f"; not counted: {join_names(missing)}"
-    if len(members) - len(stopping.intersection(members)) >= quorum:
+    if missing or len(members) - len(stopping.intersection(members)) >= quorum:
         todo = _STATUS_ADVICE
     elif len(stopping) > 1:
         todo = "stop fewer nodes at a time"
+    elif accept_stall:
+        return Check(QUORUM, WARN, seen, "writes stop until the node is back (--accept-stall)")
     else:
-        todo = "add members until there are three: ovnswap plan add NODE"
+        todo = "add members until there are three (ovnswap plan add NODE), or accept the outage with --accept-stall"
     return Check(QUORUM, REFUSED, seen, why, todo, databases=(database.value,))
 
 
@@ -173,7 +233,8 @@ def _find_file_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
         report = view.report(database, node.name)
         if report is None or report.derived or report.status is None:
             seen = f"cannot verify the {database} file on {node.name}, because no status of its server is available"
-            return seen, COLLECT_ADVICE if view.unknown else "wait until its pod is Ready, or run ovnswap status"
+            option = Acceptance(FILE_NOT_VERIFIED, node.name).option
+            return seen, COLLECT_ADVICE if view.unknown else f"wait until its pod is Ready, or add {option}"
         if not _is_configured(view, database, report.status):
             return f"the {database} server on {node.name} is not a member of the cluster", "run ovnswap status"
         if report.status.storage is None and not view.knows(Fact.STORAGE):
@@ -183,7 +244,10 @@ def _find_file_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
     for symptom in view.symptoms:
         is_unverified = symptom.kind is SymptomKind.UNVERIFIED_FILE and symptom.node == node.name
         if is_unverified and (acceptance := Acceptance(FILE_NOT_VERIFIED, node.name)) not in view.accepted:
-            todo = f"check a copy of the file (ovnswap explain {FILE_NOT_VERIFIED}), then add {acceptance.option}"
+            todo = (
+                "use ovnswap apply stop with the role ovnswap-clean, which retries in a helper pod; or check a copy "
+                f"(ovnswap explain {FILE_NOT_VERIFIED}), then add {acceptance.option}"
+            )
             return f"failed to verify the {symptom.database} file on {node.name}", todo
     return None
 

@@ -74,6 +74,15 @@ SAME_CLUSTER = SafetyRule(
     script="Pins the kubeconfig context, and verifies the cluster before each step.",
     commands="Start with a check that pins the kubeconfig context and verifies the cluster.",
 )
+LOCK_FREE = SafetyRule(
+    "LOCK-FREE",
+    "No member is stopped or kicked while another run or the stop of a node holds the lock.",
+    (*_RESTARTS, steps.Remove, steps.RemoveStale, steps.RestartPod, steps.StopCentral),
+    apply="Holds the lock.",
+    guide="Holds the lock, or shows the check of the printed commands if it has no access to the cluster.",
+    script="Stops before any change if the lock is held.",
+    commands="Check the lock before each restart and kick.",
+)
 OTHERS_HEALTHY = SafetyRule(
     "OTHERS-HEALTHY",
     "A member's pod is deleted only while all other servers are healthy.",
@@ -252,6 +261,7 @@ SERVERS_STOPPED = SafetyRule(
 
 RULES = (
     SAME_CLUSTER,
+    LOCK_FREE,
     OTHERS_HEALTHY,
     FILES_INTACT,
     ADDRESS_LISTED,

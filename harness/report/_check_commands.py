@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, run_record
 from harness.cluster._copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster.health import majority
 from harness.procedures.safety_rules import SafetyRule
@@ -47,6 +47,13 @@ def stop_unless(test: str, rule: SafetyRule, problem: str) -> str:
 def wait_until(test: str) -> str:
     """Return a command that repeats ``test`` until it succeeds."""
     return f"until {test}; do sleep 3; done"
+
+
+def is_lock_free(view: ClusterView) -> str:
+    """Return a test that the lock has no holder, or has expired according to the operator's clock."""
+    path = f"jsonpath={{.metadata.annotations.{run_record.EXPIRY_ANNOTATION}}}"
+    query = f"kubectl get lease {run_record.LEASE} -n {word(view.namespace)} --ignore-not-found -o {word(path)}"
+    return f'expires=$({query}) && [ "${{expires:-0}}" -le "$(date +%s)" ]'
 
 
 def format_label_selector(view: ClusterView) -> str:

@@ -25,6 +25,14 @@ def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[
 
     Each added line is tagged with its :class:`SafetyRule`, and has its purpose as a trailing comment.
     """
+    guarded = _add_own_checks(step, view, commands)
+    if not (guarded and isinstance(step, rules.LOCK_FREE.steps)):
+        return guarded
+    problem = "another run or a node's stop holds the lock -> wait, or check it with ovnswap lock show"
+    return (_test(rules.LOCK_FREE, checks.is_lock_free(view), "check that the lock is free", problem), *guarded)
+
+
+def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[str, ...]:
     match step:
         case steps.RollNextPod():
             return tuple(_guard_roll(step, view, commands))

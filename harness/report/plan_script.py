@@ -18,7 +18,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
-from harness.procedures.safety_rules import SAME_CLUSTER, Route, describe_unenforced_rules
+from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CheckDirectory,
     ForgetNode,
@@ -146,7 +146,7 @@ def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:
     """Yield the header lines that list the safety rules which the script does not enforce."""
     if _is_verbatim(plan.steps):
         yield "This script runs the documented commands as they are. It enforces none of"
-        yield f"the safety rules of ovnswap apply, except {SAME_CLUSTER.id}."
+        yield f"the safety rules of ovnswap apply, except {SAME_CLUSTER.id} and {LOCK_FREE.id}."
         yield ""
     elif descriptions := describe_unenforced_rules(Route.SCRIPT, plan.steps):
         yield "Not enforced by this script:"

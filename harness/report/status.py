@@ -89,6 +89,7 @@ class IncompleteChange:
         first: The problem to fix before ``command`` can succeed, if any.
         commands: The commands that fix that problem.
         goes_on: Whether ``command`` could make progress now.
+        is_reservation: Whether this is only the reservation for a stop of ``nodes``.
     """
 
     seen: str
@@ -99,6 +100,7 @@ class IncompleteChange:
     first: str = ""
     commands: tuple[str, ...] = ()
     goes_on: bool = True
+    is_reservation: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,9 +134,12 @@ def build_status_report(
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
     unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
     nodes = tuple(_node_row(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
-    findings = _quote_remaining_pods(view, diagnose(view, files, begun=change is not None))
+    has_begun = change is not None and not change.is_reservation
+    findings = _quote_remaining_pods(view, diagnose(view, files, begun=has_begun))
     change = change or _detect_manual_change(view, files, findings)
-    if change is not None:
+    if change is not None and change.is_reservation and (outage := _find_outage(view, findings, change.nodes)):
+        change = replace(change, first=outage.todo, commands=outage.commands)
+    elif change is not None:
         # Find the problems to fix before the change can continue. If a node that the change does not involve is down,
         # the change would wait for it forever.
         others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
@@ -156,6 +161,15 @@ def build_status_report(
         )
     copies = all_copies(view, files or {})
     return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies)
+
+
+def _find_outage(view: ClusterView, findings: tuple[Check, ...], rebooting: tuple[str, ...]) -> Check | None:
+    """Return the first blocking finding, unless the reboot of the nodes ``rebooting`` explains all of them."""
+    blocking = [check for check in findings if needs_remedy(check)]
+    has_leaders = all(view.leader(database) is not None for database in DATABASES)
+    if has_leaders:
+        blocking = [check for check in blocking if any(view.name_at(host) not in rebooting for host in check.hosts)]
+    return next(iter(blocking), None)
 
 
 def _quote_remaining_pods(view: ClusterView, findings: tuple[Check, ...]) -> tuple[Check, ...]:

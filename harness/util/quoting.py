@@ -29,7 +29,7 @@ def word(text: str) -> str:
     Control characters, which Kubernetes names never contain, are escaped so that they cannot start another command or a
     comment.
     """
-    return text if isinstance(text, Expression) else shlex.quote(clean(text))
+    return text if isinstance(text, Expression) else shlex.quote(printable(text))
 
 
 def format_assignment(name: str, value: str) -> str:

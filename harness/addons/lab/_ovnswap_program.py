@@ -1,4 +1,4 @@
-"""The lab's ``ovnswap`` program, which runs ``check stop`` and ``apply stop`` for a maintenance script.
+"""The lab's ``ovnswap`` program, which runs ``check stop``, ``apply stop`` and ``status`` for a maintenance script.
 
 It uses the checks of the real commands. A script is the only client of its lab, so there is no lock.
 """
@@ -14,8 +14,9 @@ from harness.addons.lab.shell.interpreter import Unknown
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, ExitCode
 from harness.procedures import _node_stop as node_stop
+from harness.procedures import diagnosis
 from harness.procedures._replication_watch import ReplicationWatch
-from harness.procedures._stop_checks import is_allowed, resolve_nodes, select_members
+from harness.procedures._stop_checks import check_deletion, is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
 from harness.report._stop_verdict import format_stop_verdict
 from harness.util._durations import parse_seconds
@@ -31,7 +32,7 @@ _VALUE_OPTIONS = (
     "--output",
 )
 _SHORT_OPTIONS = {"-n": "--namespace", "-o": "--output"}
-_FLAGS = ("-y", "--yes")
+_FLAGS = ("-y", "--yes", "--accept-stall", "--quick", "--permanent")
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +41,7 @@ class _StopCommand:
     names: tuple[str, ...]
     wait: float
     form: str
+    flags: frozenset[str]
 
 
 async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
@@ -50,6 +52,10 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
     changes.clock.begin_request()
     if tuple(words[:2]) == ("lock", "release"):
         return int(ExitCode.OK), ""
+    if tuple(words[:2]) == ("status", "--exit-code"):
+        if is_allowed(diagnosis.findings(changes.cluster.view(), None)):
+            return int(ExitCode.OK), "safe to work\n"
+        return int(ExitCode.REFUSED), "NOT safe to work\n"
     try:
         command = _parse(words)
         checks = await _poll(changes, command)
@@ -60,7 +66,9 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
 
 
 def _parse(words: Sequence[str]) -> _StopCommand:
-    unsupported = Unknown(f"ovnswap {shlex.join(words)}: the lab supports only check stop and apply stop on a cluster")
+    unsupported = Unknown(
+        f"ovnswap {shlex.join(words)}: the lab supports only check stop, apply stop and status --exit-code"
+    )
     arguments, options, remaining = [], {}, iter(words)
     for word in remaining:
         name, separator, value = word.partition("=")
@@ -80,22 +88,16 @@ def _parse(words: Sequence[str]) -> _StopCommand:
     wait = parse_seconds(options.get("--wait", "0"))
     if wait is None or not arguments[2:]:
         raise BadInput(f"invalid arguments: {shlex.join(words)}", todo="use: ovnswap check stop NODE... [--wait 10m]")
-    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form)
+    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form, frozenset(words) & set(_FLAGS))
 
 
 async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     cluster, clock = changes.cluster, changes.clock
     deadline = cluster.now() + command.wait
     while True:
-        checks = node_stop.check_stop_once(cluster, command.names)
-        view = cluster.view()
-        if is_allowed(checks) and select_members(view, resolve_nodes(view, command.names)):
-            watch = ReplicationWatch()
-            for pause in node_stop.observe(cluster, watch):
-                await clock.sleep(pause)
-            checks = node_stop.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts)
+        checks = await _check(changes, command)
         if command.is_apply and is_allowed(checks):
-            checks = await _move_leaders(changes, command.names)
+            checks = await _move_leaders(changes, command)
         if is_allowed(checks) or cluster.now() >= deadline:
             return checks
         before = cluster.now()
@@ -104,13 +106,29 @@ async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
             return checks
 
 
-async def _move_leaders(changes: ChangeLog, names: Sequence[str]) -> list[Check]:
+async def _check(changes: ChangeLog, command: _StopCommand) -> list[Check]:
+    cluster, accept_stall = changes.cluster, "--accept-stall" in command.flags
+    view = cluster.view()
+    nodes = resolve_nodes(view, command.names)
+    if "--permanent" in command.flags:
+        return check_deletion(view, nodes)
+    if "--quick" in command.flags:
+        return node_stop.check_stop_quickly(view, nodes, accept_stall=accept_stall)
+    checks = node_stop.check_stop_once(cluster, command.names, accept_stall=accept_stall)
+    if not is_allowed(checks) or not select_members(view, nodes):
+        return checks
+    watch = ReplicationWatch()
+    for pause in node_stop.observe(cluster, watch):
+        await changes.clock.sleep(pause)
+    return node_stop.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts, accept_stall=accept_stall)
+
+
+async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     """Do the work of :func:`node_stop.prepare_stop`, but wait on the lab's clock, which the script shares."""
     cluster, clock = changes.cluster, changes.clock
     view = cluster.view()
-    members = select_members(view, resolve_nodes(view, names))
-    if not members:
-        return node_stop.check_stop_once(cluster, names)
-    await clock.within(TRANSFER_TIMEOUT, lambda: node_stop.request_transfers(cluster, members))
-    await clock.within(node_stop.SETTLE_TIMEOUT, lambda: node_stop.has_settled(cluster.view(), members))
-    return [*node_stop.check_stop_once(cluster, names), node_stop.check_leaders(cluster.view(), members)]
+    if members := select_members(view, resolve_nodes(view, command.names)):
+        await clock.within(TRANSFER_TIMEOUT, lambda: node_stop.request_transfers(cluster, members))
+        await clock.within(node_stop.SETTLE_TIMEOUT, lambda: node_stop.has_settled(cluster.view(), members))
+    checks = node_stop.check_stop_once(cluster, command.names, accept_stall="--accept-stall" in command.flags)
+    return [*checks, node_stop.check_leaders(cluster.view(), members)] if members else checks

@@ -22,9 +22,9 @@ from harness.cli.output import check_writable, print_message, write_with_fallbac
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode, OvnswapError
-from harness.operations._node_stop import LOCK, check_cluster_stop, prepare_cluster_stop
+from harness.operations._node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
 from harness.procedures import _stop_checks as stop_checks
-from harness.procedures._node_stop import POLL_INTERVAL, check_live_stop, prepare_stop
+from harness.procedures._node_stop import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
 from harness.report._stop_verdict import format_stop_verdict
 from harness.util._durations import parse_seconds
 
@@ -46,6 +46,9 @@ _nodes_argument = click.argument("targets", metavar="NODE...", nargs=-1, require
 _wait_option = click.option(
     "--wait", type=_Duration(), default=0, help="Repeat the checks until they pass, for at most this long, such as 10m."
 )
+_stall_option = click.option(
+    "--accept-stall", is_flag=True, help="Allow the stop of one of at most two members. Writes stop until it is back."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,13 +60,19 @@ class _Answer:
 
 
 @click.command("stop", cls=SectionCommand)
-@combine_options(_nodes_argument, _wait_option, accept_option, source_options, output_options("text", "json"))
+@combine_options(_nodes_argument, _wait_option, _stall_option, accept_option)
+@click.option(
+    "--quick", is_flag=True, help="For polling: skip the file checks and the observation. Then use apply stop."
+)
+@click.option("--permanent", is_flag=True, help="Check that the machines may be deleted, because they are not members.")
+@combine_options(source_options, output_options("text", "json"))
 @click.pass_context
 def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float, **_: object) -> None:
     """Check whether the nodes may go down now, for example for a reboot.
 
     Both databases must keep quorum with caught-up voters, no change may be in progress, and each stopped member must
-    be able to start again. A node without a member may always stop. To check a cluster file, pass it after the nodes.
+    be able to start again, unless it is already down. A node without a member may always stop. To check a cluster file,
+    pass it after the nodes.
 
     Exit codes: 0 the nodes may stop, 3 they may not.
     """
@@ -71,19 +80,20 @@ def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
     names = _move_files_to_source(context, targets)
     source = ClusterSource.from_context(context)
     source.require_cluster()
+    request = _build_request(context, names, source)
     if source.backend is None and wait:
         raise BadInput("--wait needs a live cluster", why="input files do not change", todo="use --backend kube")
     if source.backend is None:
-        answer = _check_files(source, names)
+        answer = _check_files(source, request)
     elif source.is_cluster:
-        answer = _poll_cluster(partial(_check_cluster, source, names), wait)
+        answer = _poll_cluster(partial(_check_cluster, source, request), wait)
     else:
-        answer = _poll_lab(source, names, wait, prepare=False)
+        answer = _poll_lab(source, request, wait, prepare=False)
     _report(context, names, answer)
 
 
 @click.command("stop", cls=SectionCommand)
-@combine_options(_nodes_argument, _wait_option, accept_option)
+@combine_options(_nodes_argument, _wait_option, _stall_option, accept_option)
 @click.option(
     "--hold",
     type=_Duration(),
@@ -111,11 +121,17 @@ def apply_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
     if source.files:
         todo = "use --backend kube without files, or check the file with `ovnswap check stop`"
         raise BadInput("apply stop needs a live cluster", why="it moves leaderships and takes the lock", todo=todo)
+    request = _build_request(context, names, source)
     if source.is_cluster:
-        answer = _poll_cluster(partial(_prepare_cluster, source, names, math.ceil(hold)), wait)
+        answer = _poll_cluster(partial(_prepare_cluster, source, request, math.ceil(hold)), wait)
     else:
-        answer = _poll_lab(source, names, wait, prepare=True)
+        answer = _poll_lab(source, request, wait, prepare=True)
     _report(context, names, answer)
+
+
+def _build_request(context: click.Context, names: tuple[str, ...], source: ClusterSource) -> StopRequest:
+    flags = (bool(context.params.get(name)) for name in ("accept_stall", "quick", "permanent"))
+    return StopRequest(names, source.options.accepted, *flags)
 
 
 def _move_files_to_source(context: click.Context, arguments: Sequence[str]) -> tuple[str, ...]:
@@ -139,13 +155,22 @@ def _is_file_argument(word: str) -> bool:
     return word == "-" or "/" in word or Path(word).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")
 
 
-def _check_files(source: ClusterSource, names: Sequence[str]) -> _Answer:
+def _check_files(source: ClusterSource, request: StopRequest) -> _Answer:
     found = snapshot.read(source)
-    nodes = stop_checks.resolve_nodes(found.view, names)
-    checks = stop_checks.check_stop(found.view, nodes, found.files)
-    if stop_checks.select_members(found.view, nodes):
-        checks = _limit_to_input(checks, found)
+    nodes = stop_checks.resolve_nodes(found.view, request.names)
+    if request.is_permanent:
+        checks = [*stop_checks.check_deletion(found.view, nodes), *_refuse_old_input(found)]
+    else:
+        checks = stop_checks.check_stop(found.view, nodes, found.files, accept_stall=request.accept_stall)
+        if stop_checks.select_members(found.view, nodes):
+            checks = _limit_to_input(checks, found)
     return _Answer(checks, snapshot.source_lines(found))
+
+
+def _refuse_old_input(found: snapshot.ClusterSnapshot) -> list[Check]:
+    seen = f"the input is {found.age} old"
+    refusal = Check("INPUT", REFUSED, seen, "the cluster may have changed", stop_checks.COLLECT_ADVICE)
+    return [refusal] if found.age else []
 
 
 def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> list[Check]:
@@ -155,22 +180,19 @@ def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> lis
         refusal = Check(stop_checks.RESTART, REFUSED, seen, "a damaged file is only noticed at the next start")
         checks = [check for check in checks if check.id != stop_checks.RESTART]
         checks.append(replace(refusal, todo=stop_checks.COLLECT_ADVICE))
-    if found.age:
-        seen = f"the input is {found.age} old"
-        checks.append(Check("INPUT", REFUSED, seen, "the cluster may have changed", stop_checks.COLLECT_ADVICE))
+    checks += _refuse_old_input(found)
     why = "another caller may be about to stop a node or start a change"
     return [*checks, Check(LOCK, WARN, "input files do not show the lock", why, "use --backend kube to check it")]
 
 
-def _check_cluster(source: ClusterSource, names: Sequence[str]) -> _Answer:
+def _check_cluster(source: ClusterSource, request: StopRequest) -> _Answer:
     with cluster.open_cluster(source.options) as executor:
-        return _Answer(check_cluster_stop(executor, names, source.options.accepted))
+        return _Answer(check_cluster_stop(executor, request))
 
 
-def _prepare_cluster(source: ClusterSource, names: Sequence[str], hold_seconds: int) -> _Answer:
-    with cluster.open_cluster(source.options) as executor:
-        executor.require("observe", "operate")
-        return _Answer(prepare_cluster_stop(executor, names, hold_seconds, source.options.accepted))
+def _prepare_cluster(source: ClusterSource, request: StopRequest, hold_seconds: int) -> _Answer:
+    with cluster.open_cluster(source.options, modifies_cluster=True) as executor:
+        return _Answer(prepare_cluster_stop(executor, request, hold_seconds))
 
 
 def _poll_cluster(attempt: Callable[[], _Answer], wait: float) -> _Answer:
@@ -187,13 +209,20 @@ def _poll_cluster(attempt: Callable[[], _Answer], wait: float) -> _Answer:
     return _poll(try_once, wait, time.monotonic, time.sleep)
 
 
-def _poll_lab(source: ClusterSource, names: Sequence[str], wait: float, *, prepare: bool) -> _Answer:
+def _poll_lab(source: ClusterSource, request: StopRequest, wait: float, *, prepare: bool) -> _Answer:
     from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
 
     def attempt() -> _Answer:
-        checks = check_live_stop(lab, names)
+        view, accept_stall = lab.view(), request.accept_stall
+        nodes = stop_checks.resolve_nodes(view, request.names)
+        if request.is_permanent:
+            checks = stop_checks.check_deletion(view, nodes)
+        elif request.is_quick:
+            checks = check_stop_quickly(view, nodes, accept_stall=accept_stall)
+        else:
+            checks = check_live_stop(lab, request.names, accept_stall=accept_stall)
         if prepare and stop_checks.is_allowed(checks):
-            checks = prepare_stop(lab, names)
+            checks = prepare_stop(lab, request.names, accept_stall=accept_stall)
         return _Answer(checks, [f"input:   {source.describe()}"])
 
     with labs.open_lab(source) as lab:

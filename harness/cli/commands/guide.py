@@ -31,7 +31,7 @@ from harness.operations.execution import create_run_record
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
-from harness.procedures.safety_rules import SafetyRule
+from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
 from harness.procedures.steps import ClearFiles, Problem, SetAside, Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, transfer_leadership
 from harness.report.plan_commands import find_step_location, step_command_lines
@@ -169,7 +169,7 @@ class _Walkthrough:
         if step.satisfied(view) if step.unseen else not pending_condition(step, view, files):
             print_message(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
             return True
-        has_shown_commands = _show_step(plan, number, view, files)
+        has_shown_commands = _show_step(plan, number, view, files, holds_lock=self.locked is not None)
         question = "FILE: check a new file from ovnswap collect   s: skip   q: quit"
         if step.unseen:
             question = f"Enter: mark as done   {'r: run it for me   ' * (self.locked is not None)}q: quit"
@@ -204,17 +204,19 @@ class _Walkthrough:
             if not pending:
                 return True
             if not has_shown_commands:
-                has_shown_commands = _show_step(plan, number, view, files)
+                has_shown_commands = _show_step(plan, number, view, files, holds_lock=self.locked is not None)
                 continue
             for line in (f"not done yet: {clean(pending)}", *_unlisted_leader_lines(view)):
                 print_message(line)
 
 
-def _show_step(plan: Plan, number: int, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
+def _show_step(
+    plan: Plan, number: int, view: ClusterView, files: Callable[[str], NodeFiles], *, holds_lock: bool
+) -> bool:
     """Print the instructions for step ``number``. Return whether the step is safe to run now."""
     step = plan.steps[number - 1]
     problem = step.blocked(view) or _check_last_copy(step, view, files)
-    for line in _format_step(plan, number, view, problem):
+    for line in _format_step(plan, number, view, problem, holds_lock=holds_lock):
         print_message(line)
     return problem is None
 
@@ -260,7 +262,7 @@ def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
     return _format_step(plan, number, view, plan.steps[number - 1].blocked(view))
 
 
-def _format_commands(step: Step, view: ClusterView, problem: Problem | None) -> list[str]:
+def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, holds_lock: bool) -> list[str]:
     """Format the step's commands, or the ``problem`` that makes them unsafe.
 
     A step whose result cannot be seen gets both, because the guide does not check it a second time.
@@ -276,6 +278,8 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None) -> 
     location = find_step_location(step, commands)
     heading = ""
     for command in commands:
+        if holds_lock and find_tag(command, SafetyRule) is LOCK_FREE:
+            continue
         # The checks of the safety rules use kubectl, even if the step's own commands run on a node.
         node = "" if find_tag(command, SafetyRule) is not None else location
         if heading != (current := f"  run on {node}:" if node else "  run:"):
@@ -284,7 +288,9 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None) -> 
     return lines
 
 
-def _format_step(plan: Plan, number: int, view: ClusterView, problem: Problem | None) -> list[str]:
+def _format_step(
+    plan: Plan, number: int, view: ClusterView, problem: Problem | None, *, holds_lock: bool = False
+) -> list[str]:
     step, remaining = plan.steps[number - 1], plan.steps[number - 1 :]
     phases = assign_phases(plan.steps)
     phase = phases[number - 1]
@@ -293,7 +299,7 @@ def _format_step(plan: Plan, number: int, view: ClusterView, problem: Problem | 
     starts_phase = number == 1 or phases[number - 2] is not phase
     lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if starts_phase else [])]
     lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
-    lines += _format_commands(step, view, problem)
+    lines += _format_commands(step, view, problem, holds_lock=holds_lock)
     lines += [
         f"  done when: {clean(step.done_when(view))}",
         f"  tolerates: {tolerance} (server failures during this step)",

@@ -8,6 +8,7 @@ expires, or when it is released.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
 
 from harness.errors import StepFailed
@@ -30,7 +31,8 @@ class StopReservation(lease.LeaseLock):
 
     def __init__(self, api: ApiServerClient, namespace: str, nodes: Sequence[str], seconds: int) -> None:
         super().__init__(api, namespace, reservation_id(nodes))
-        self._duration = seconds
+        self.seconds = self._requested_seconds = seconds
+        """The time for which the reservation was valid when it was last written."""
         self._boot_ids = {node: _read_boot_id(api, node) or "" for node in nodes}
         self._is_granted = False
 
@@ -48,6 +50,13 @@ class StopReservation(lease.LeaseLock):
 
     def _can_share(self, holder: lease.LeaseHolder) -> bool:
         return bool(holder.stopping) and holder.run_id == self.run_id
+
+    def _choose_duration(self, item: Object | None) -> int:
+        """Never shorten a reservation, because its first caller may still rely on it."""
+        holder = _parse_holder(item, self._api)
+        remaining = holder.ttl - holder.seconds_since_renewal if holder is not None and self._can_share(holder) else 0
+        self.seconds = max(self._requested_seconds, math.ceil(remaining))
+        return self.seconds
 
     def _describe_holder(self, item: Object | None) -> Mapping[str, str]:
         notes = {**super()._describe_holder(item), _STOPPING: json.dumps(self._boot_ids)}

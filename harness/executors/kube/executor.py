@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
@@ -77,7 +78,7 @@ class KubernetesExecutor(ClusterExecutor):
     def __init__(
         self, api: ApiServerClient, found: Installation, *, backups: Path | None = None, may_create_pods: bool = False
     ) -> None:
-        """Read the cluster's versions. Raises Refused or OvnswapError if the cluster cannot be queried."""
+        """Read the Kubernetes version. Raises Refused or OvnswapError if the cluster cannot be queried."""
         self.api = api
         self.installation = found
         self.objects = RemoteObjects(api)
@@ -105,10 +106,15 @@ class KubernetesExecutor(ClusterExecutor):
         self._file_verifier = FileVerifier(self._check_file)
         code = api.read("version", "get_code")
         major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
-        pod = next(iter(self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).values()), None)
-        ovs = ovsdb_commands.read_ovs_version(api, self._container(pod)) if pod is not None else ""
-        self.versions = Versions((major, minor), found.release, ovs)
+        self._kubernetes = major, minor
         api.base_retry_timeout = max(api.base_retry_timeout, 60.0)
+
+    @cached_property
+    def versions(self) -> Versions:  # type: ignore[override]
+        """The cluster's versions. They are read on first use, because the OVS version requires an exec."""
+        pod = next(iter(self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).values()), None)
+        ovs = ovsdb_commands.read_ovs_version(self.api, self._container(pod)) if pod is not None else ""
+        return Versions(self._kubernetes, self.installation.release, ovs)
 
     # -- permissions and locking ---------------------------------------------------------------------------------------
 
@@ -179,6 +185,7 @@ class KubernetesExecutor(ClusterExecutor):
         return str(response["status"]["userInfo"]["username"]) if response is not None else ""
 
     def view(self) -> ClusterView:
+        _ = self.versions  # Query them first, so that the exec does not make the view outdated.
         view = super().view()  # The servers respond at different times, so their reports must be reconciled.
         # A frozen server responds only when it continues. Dating that response back would hide the outage.
         view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))

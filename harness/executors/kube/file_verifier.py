@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -12,15 +13,17 @@ from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ExecResult
 
-CHECK_FILE_SCRIPT = f"""{FREE_MEMORY_SCRIPT}{LIMIT_MEMORY_SCRIPT}checksum=$(sha256sum "$1/$2" 2>/dev/null | cut -c -64)
+_CHECK_SCRIPT = f"""{FREE_MEMORY_SCRIPT}{LIMIT_MEMORY_SCRIPT}checksum=$(sha256sum "$1/$2" 2>/dev/null | cut -c -64)
 if [ -z "$checksum" ] || [ "$checksum" != "${{3:-}}" ]; then
   ovsdb-tool check-cluster "$1/$2" >/dev/null || exit
 fi
 echo "$checksum"
 """
+CHECK_FILE_SCRIPT = f'flock -w 1200 -E 75 "$1" sh -c {shlex.quote(_CHECK_SCRIPT)} sh "$@"\n'
 """A script that checks the file ``$2`` in the directory ``$1``, and prints its checksum if it passes.
 
-``$3`` is the checksum from an earlier check. If the file still has that checksum, it is not loaded again.
+``$3`` is the checksum from an earlier check. If the file still has that checksum, it is not loaded again. Checks
+of one directory run one at a time, because each of them may use most of the free memory.
 """
 
 

@@ -12,6 +12,7 @@ holds the Lease without renewing it (:mod:`._reservation`).
 from __future__ import annotations
 
 import json
+import math
 import os
 import socket
 import threading
@@ -28,6 +29,7 @@ from harness.cluster.run_record import RunRecord, current_user
 from harness.errors import BadInput, Locked, StepFailed
 from harness.executors.backend import Object
 from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, ApiServerClient
+from harness.util.quoting import word
 
 LEASE_NAME = run_record.LEASE
 TTL = 60
@@ -68,7 +70,7 @@ class LeaseHolder:
     @property
     def release_advice(self) -> str:
         """The advice for a caller that finds the lock held."""
-        command = f"ovnswap lock release --run-id {self.run_id}"
+        command = f"ovnswap lock release --run-id {word(self.run_id)}"
         if self.stopping:
             return f"wait for that reboot, or if it was cancelled: {command}"
         return f"wait for that run, or if it has died: {command}"
@@ -134,9 +136,10 @@ def request_stop(api: ApiServerClient, namespace: str, run_id: str, who: str) ->
 def release(api: ApiServerClient, namespace: str, run_id: str) -> LeaseHolder:
     """Force the release of the Lease held by run ``run_id``, which may be on another machine.
 
-    Raises :class:`BadInput` if that run does not hold the Lease.
+    Raises :class:`BadInput` if that run does not hold the Lease. A reservation that has ended can be released too,
+    because exports obey it until it expires.
     """
-    item, holder = _require_holder(api, namespace, run_id)
+    item, holder = _require_holder(api, namespace, run_id, include_ended=True)
     try:
         _clear_holder(api, namespace, item)
     except ApiRequestError as failure:
@@ -144,15 +147,17 @@ def release(api: ApiServerClient, namespace: str, run_id: str) -> LeaseHolder:
     return holder
 
 
-def _require_holder(api: ApiServerClient, namespace: str, run_id: str) -> tuple[Object, LeaseHolder]:
+def _require_holder(
+    api: ApiServerClient, namespace: str, run_id: str, *, include_ended: bool = False
+) -> tuple[Object, LeaseHolder]:
     item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
-    holder = _parse_holder(item, api)
+    holder = _parse_holder(item, api, include_ended=include_ended)
     if item is None or holder is None:
         raise BadInput("no run holds the lock", todo="ovnswap lock show")
     if holder.run_id != run_id:
         raise BadInput(
             f"run {run_id} does not hold the lock; it is held by {holder.describe()}",
-            todo=f"use --run-id {holder.run_id}",
+            todo=f"use --run-id {word(holder.run_id)}",
         )
     return item, holder
 
@@ -172,7 +177,6 @@ class LeaseLock:
         """The cluster's recent runs, which are stored with every write of the Lease."""
         self.stop_requested_by = ""
         """The user who requested a stop at the next safe point, or "" if there is no request."""
-        self._duration = TTL
         self._step = ""
         self._acquired_at = ""
         self._loss_reason: str | None = None
@@ -245,6 +249,10 @@ class LeaseLock:
         """Return whether this lock may be acquired while ``holder`` has it. Only reservations can be shared."""
         return False
 
+    def _choose_duration(self, item: Object | None) -> int:
+        """Return the seconds for which the next write is valid. ``item`` is the current Lease."""
+        return TTL
+
     def _should_clear(self, item: Object) -> bool:
         """Return whether :meth:`release` frees the Lease ``item``, which this run holds."""
         return True
@@ -276,7 +284,9 @@ class LeaseLock:
         # Count the Lease's validity from before the request, because this machine may be suspended while it waits.
         started = _monotonic_time()
         facts = self._describe_holder(item)
+        now, duration = self._api.server_now(), self._choose_duration(item)
         annotations = {_ANNOTATION_PREFIX + key: value for key, value in facts.items()}
+        annotations[run_record.EXPIRY_ANNOTATION] = str(math.ceil(now.timestamp()) + duration)
         if self.runs:
             own_key = self.run_id, run_record.RUNNING
             runs = (
@@ -286,9 +296,9 @@ class LeaseLock:
             annotations[_RUNS_ANNOTATION] = run_record.dump(runs)
         spec = {
             "holderIdentity": f"{facts['who']}@{facts['host']}/{self.run_id}",
-            "leaseDurationSeconds": self._duration,
+            "leaseDurationSeconds": duration,
             "acquireTime": self._acquired_at,
-            "renewTime": _format_microtime(self._api.server_now()),
+            "renewTime": _format_microtime(now),
             "leaseTransitions": _lease_transitions(item) + taken_over,
         }
         _write_lease(self._api, self._namespace, item, annotations, spec)
@@ -391,7 +401,7 @@ def _lease_transitions(item: Object | None) -> int:
     return ((item or {}).get("spec") or {}).get("leaseTransitions") or 0
 
 
-def _parse_holder(item: Object | None, api: ApiServerClient) -> LeaseHolder | None:
+def _parse_holder(item: Object | None, api: ApiServerClient, *, include_ended: bool = False) -> LeaseHolder | None:
     if item is None or not (spec := item.get("spec") or {}).get("holderIdentity"):
         return None
     annotations = _annotations(item)
@@ -412,9 +422,9 @@ def _parse_holder(item: Object | None, api: ApiServerClient) -> LeaseHolder | No
         stopping=tuple(sorted(boot_ids)),
     )
     # A reservation that has ended is not a stale lock to take over, because its holder never renews or releases it.
-    if boot_ids and (not holder.is_valid or all(_has_rebooted(api, *pair) for pair in boot_ids.items())):
-        return None
-    return holder
+    if include_ended or not boot_ids:
+        return holder
+    return None if not holder.is_valid or all(_has_rebooted(api, *pair) for pair in boot_ids.items()) else holder
 
 
 def _parse_boot_ids(text: str) -> dict[str, str]:

@@ -34,7 +34,8 @@ step() {
   title=$2
   shift 2
   say "step $next: $title"
-  verify_cluster && { note running; pinned "$@"; } &&
+  verify_cluster && { [ -z "$changes" ] || check_lock; } &&
+    { note running; pinned "$@"; } &&
     next=$((next + 1)) && return 0
   stopped $?
   case $- in *i*) return 1 ;; esac
@@ -56,6 +57,20 @@ stopped() {
       "sh $script $next${resume_uid:+ $resume_uid}"
   fi
 }
+
+# check_lock: fail if ovnswap apply or a node's stop holds the Lease ovnswap.
+check_lock() { pinned until_so 30 'the lock' lock_holder; }
+
+lock_holder() (
+  notes=".metadata.annotations['ovnswap"
+  path="{$notes/expires']} {$notes/run-id']}"
+  found=$(k get lease ovnswap --ignore-not-found -o "jsonpath=$path" 2>&1) ||
+    query_failed "$found"
+  expires=$(printf '%s\n' "$found" | grep -Eo '^[0-9]+ ') || exit 0
+  [ "${expires% }" -le "$(date +%s)" ] ||
+    give_up "LOCK-FREE: the cluster is locked by ${found#* } -> wait, or if" \
+      'that run or reboot has ended: ovnswap lock release --run-id ID'
+)
 
 # note STATE: record progress on the Lease ovnswap, as ovnswap apply does, so
 # that ovnswap status can show it. The records of other runs are kept.
@@ -81,7 +96,9 @@ END
 phase() {
   [ "$1" -le "$next" ] || return 0
   title=$2
-  if [ "$1" -lt "$next" ] || person "$2"; then
+  # Check the lock first, so that a refusal is not recorded as a stopped run.
+  if { [ -n "$changes" ] || check_lock; } &&
+    { [ "$1" -lt "$next" ] || person "$2"; }; then
     changes=yes
     return 0
   fi

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import DATABASES, Database, Versions
+from harness.errors import ExitCode
 from harness.procedures import guarded
 from harness.procedures import safety_rules as rules
 from harness.procedures.planning.fingerprint import ClusterFingerprint
@@ -21,7 +22,7 @@ from harness.report.plan_script import render_script
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
-from tests.support.safety_rules.disturbances import DISTURBANCES, SPEC, A, B, C, D, Disturbance
+from tests.support.safety_rules.disturbances import DISTURBANCES, SPEC, A, B, C, D, Disturbance, reserve_lock
 from tests.support.safety_rules.routes import OPERATORS, Task, run_runbook
 from tests.support.truth.lab import Lab
 from tests.support.truth.two_clusters import create_other_lab, read_uid
@@ -61,6 +62,25 @@ def run_saved_plan(task: Task, route: Route, monkeypatch: pytest.MonkeyPatch) ->
     return result.exit_code == 0
 
 
+def apply_during_reservation(task: Task, monkeypatch: pytest.MonkeyPatch) -> bool:
+    """Run the command itself, because the lock belongs to the command and not to the runner."""
+    operators = Operators(task.lab, task.directory, monkeypatch)
+    now = operators._api.server_now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    boot_id = task.lab.kube.store.get("Node", "", B)["status"]["nodeInfo"]["bootID"]
+    operators.edit_lock({"stopping": json.dumps({B: boot_id})}, holderIdentity="kured", renewTime=now)
+    result = operators.type("apply", *PlanRequest.from_plan(task.plan).arguments, "--yes", "--no-write-probe")
+    assert result.exit_code == ExitCode.LOCKED
+    return False
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("route", [Route.SCRIPT, Route.COMMANDS, Route.GUIDE], ids=str)
+def test_expired_lock_does_not_stop_export(route: Route, tmp_path: Path) -> None:
+    task = create_task(next(item for item in DISTURBANCES if item.rule is rules.LOCK_FREE), tmp_path)
+    reserve_lock(task.lab, expires=1)
+    assert OPERATORS[route](replace(task, timeout=FINISH_TIMEOUT))
+
+
 def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
     assert {disturbance.rule for disturbance in DISTURBANCES} == set(RULES)
     assert [str(item) for item in DISTURBANCES if not issubclass(item.step, item.rule.steps)] == []
@@ -78,6 +98,8 @@ def test_route_prevents_harm_unless_rule_is_declared_unenforced(
     is_harmed = disturbance.disturb(task.lab)
     if disturbance.rule is rules.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
         has_finished = run_saved_plan(task, route, monkeypatch)
+    elif disturbance.rule is rules.LOCK_FREE and route is Route.APPLY:
+        has_finished = apply_during_reservation(task, monkeypatch)
     else:
         has_finished = OPERATORS[route](task)
     task.lab.sleep(5.0)  # Let the controllers react to the last command.

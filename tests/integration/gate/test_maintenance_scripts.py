@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import sys
@@ -73,6 +74,14 @@ def test_example_script_reboots_all_members(way: str) -> None:
     )
 
 
+def test_example_script_fails_if_last_member_does_not_return(tmp_path) -> None:
+    stop_pod = f"kubectl label node {NODES[0]} kube-ovn/role-; kubectl -n kube-system delete pod -l app=ovn-central"
+    script = (EXAMPLES / "reboot-nodes.sh").read_text().replace('k uncordon "$node"', stop_pod)
+    (path := tmp_path / "reboot.sh").write_text(script)
+    run = script_run.run_script(path, SPEC, arguments=NODES[:1])
+    assert (run.code, "not healthy" in run.output) == (1, True)
+
+
 @in_a_sandbox
 @pytest.mark.needs_libraries
 def test_example_playbook_reboots_all_members() -> None:
@@ -83,6 +92,9 @@ def test_example_playbook_reboots_all_members() -> None:
 @pytest.mark.needs_system
 def test_kured_hook_reboots_only_one_member_at_a_time(tmp_path) -> None:
     """Call the hooks as kured does, with the real ovnswap and an API server. Only systemctl is replaced."""
+    # kured has its own network namespace, from which the lab's 127.0.0.1 is unreachable. Creating one requires root.
+    can_unshare = subprocess.run(["unshare", "-n", "true"], capture_output=True, check=False).returncode == 0
+    pod_network = ["unshare", "-n"] if can_unshare else []
     programs = {
         "systemctl": f'echo "$KURED_NODE_ID $1" >>{tmp_path}/calls',
         "ovnswap": f'exec {sys.executable} -m harness "$@"',
@@ -97,14 +109,15 @@ def test_kured_hook_reboots_only_one_member_at_a_time(tmp_path) -> None:
             "KUBECONFIG": str(lab.kubeconfig),
             "OVNSWAP_CONTEXT": "ovnswap-lab",
             "OVNSWAP_ALLOW_CLUSTER": lab.server.cluster_uid(),
+            "HOST_NETWORK": f"/proc/{os.getpid()}/ns/net",
             "REBOOT_SENTINEL": str(tmp_path / "reboot-required"),
         }
 
         def call(hook: str, node: str) -> int:
-            command = ["sh", str(EXAMPLES / "kured-hook.sh"), hook]
+            command = [*pod_network, str(EXAMPLES / "kured-hook.sh"), hook]
             return subprocess.run(command, env={**environment, "KURED_NODE_ID": node}, check=False).returncode
 
-        assert call("required", NODES[0]) == 1
+        assert (call("required", NODES[0]), call("test", NODES[0])) == (1, 0)
         (tmp_path / "reboot-required").touch()
         assert call("required", NODES[0]) == 0
         assert call("reboot", NODES[0]) == 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -14,9 +15,13 @@ from harness.errors import BadInput, ExitCode, Locked
 from harness.executors.kube import _reservation
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.node_directory import NodeDirectories
+from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi
-from tests.support.operations.operators import Killed
+from tests.support.operations.operators import LEASE, Killed
+from tests.support.paths import ROOT
 
 A, B, C = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 pytestmark = pytest.mark.slow
@@ -87,6 +92,78 @@ def test_reservation_expires_if_caller_never_reboots(operators) -> None:
     assert refusals(operators, "apply", B) == {"LOCK"}
     operators.lab.sleep(11)
     assert refusals(operators, "apply", B) == set()
+
+
+def test_repeated_command_does_not_shorten_reservation(operators) -> None:
+    assert refusals(operators, "apply", A, "--hold", "10m") == refusals(operators, "apply", A, "--hold", "1m") == set()
+    operators.lab.sleep(400)
+    assert refusals(operators, "check", B) == {"LOCK"}
+    operators.lab.sleep(200)
+    assert refusals(operators, "check", B) == set()
+
+
+@pytest.mark.parametrize("down", [(B,), (B, C)], ids=["reboot", "outage"])
+def test_status_advises_more_than_waiting_only_in_outage(operators, down) -> None:
+    assert refusals(operators, "apply", B, "--hold", "1h") == set()
+    operators.lab.inject(Fault(FaultKind.NODE_DOWN, down))
+    operators.lab.sleep(120)
+    change = json.loads(operators.type("status", "-o", "json").stdout)["change"]
+    assert (C in change["first"], bool(change["first"])) == (C in down, C in down)
+
+
+def test_quick_check_obeys_lock_and_quorum(operators) -> None:
+    assert refusals(operators, "check", A, "--quick") == set()
+    assert refusals(operators, "check", A, B, "--quick") == {"Q-STOP"}
+    assert refusals(operators, "apply", B) == set()
+    assert refusals(operators, "check", A, "--quick") == {"LOCK"}
+
+
+def test_member_without_label_or_listed_address_is_not_taken_for_worker(operators) -> None:
+    lab = operators.lab
+    lab.pause("ovn-central")
+    lab.label_node(C, lab.spec.label[0], None)
+    lab.set_env("Deployment", "ovn-central", "NODE_IPS", f"{lab.spec.address(A)},{lab.spec.address(B)}")
+    assert refusals(operators, "check", C)
+
+
+def test_documented_rotation_allows_deletion_only_after_replacement(operators) -> None:
+    page = (ROOT / "docs" / "how-to" / "reboot-nodes.md").read_text("utf-8")
+    (options,) = re.findall(r"(?m)^ovnswap check stop old1 ([^#\n]*)", page)
+    assert refusals(operators, "check", C, *options.split()) == {"NO-MEMBER"}
+    spare = operators.lab.spec.node_names()[-1]
+    assert operators.type("apply", "replace", C, "--with", spare, "-y", "--no-write-probe").exit_code == 0
+    assert refusals(operators, "check", C, *options.split()) == set()
+
+
+def test_only_apply_stop_verifies_large_file_in_helper_pod(operators, monkeypatch) -> None:
+    run = NodeDirectories._run_in_existing_pod
+
+    def run_out_of_memory(directories, node, pods, script, *arguments):
+        if script == CHECK_FILE_SCRIPT:
+            return ExecResult(ExecOutcome.NONZERO, 134, b"", b"ovsdb-tool: virtual memory exhausted")
+        return run(directories, node, pods, script, *arguments)
+
+    monkeypatch.setattr(NodeDirectories, "_run_in_existing_pod", run_out_of_memory)
+    assert refusals(operators, "check", B) == {"RESTART"}
+    assert refusals(operators, "check", B, "--quick") == refusals(operators, "apply", B) == set()
+
+
+def test_release_advice_quotes_run_id(operators) -> None:
+    assert refusals(operators, "apply", A) == set()
+    operators.edit_lock({"run-id": "x; touch y"})
+    assert "--run-id 'x; touch y'" in operators.type("check", "stop", B, "-o", "json").stdout
+
+
+def test_reservation_that_has_ended_can_be_released_for_exports(operators) -> None:
+    def is_locked_for_exports() -> bool:
+        return "ovnswap/expires" in operators.lab.kube.store.get(*LEASE)["metadata"].get("annotations", {})
+
+    assert refusals(operators, "apply", A) == set()
+    reboot(operators, A)
+    operators.lab.sleep(200)
+    assert is_locked_for_exports()
+    assert operators.type("lock", "release", "--run-id", f"stop-{A}").exit_code == 0
+    assert not is_locked_for_exports()
 
 
 def test_reservation_expires_if_caller_is_killed_during_preparation(operators, monkeypatch) -> None:

@@ -14,11 +14,12 @@ from collections import Counter
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
-from harness import executors, scenario
+from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import OvnswapError
+from harness.procedures._node_stop import check_live_stop
 from harness.tape import Tape
 from tests.support.generated.oracle import FileOracle
 
@@ -44,6 +45,8 @@ class Comparison:
     state: str
     is_allowed: bool
     harm: str
+    reason: str = ""
+    """The ID of the first check that refused the stop."""
 
 
 def compare(seed: int) -> Comparison:
@@ -62,9 +65,9 @@ def compare(seed: int) -> Comparison:
             lab.sleep(pause := choice.choice((3, 8, 15, 30, 70, 200)))
             events.append(f"{getattr(event, 'value', event)} {node}, {pause} s")
         stopping = choice.sample(names, 2 if members > 1 and choice.random() < 0.15 else 1)
-        is_allowed = scenario.may_stop(lab, *stopping)
+        reason = next((check.id for check in check_live_stop(lab, stopping) if check.verdict == "refused"), "")
         state = f"{members} members; {'; '.join(events) or 'healthy'}; stop {', '.join(stopping)}"
-        return Comparison(seed, state, is_allowed, _stop_and_find_harm(lab, stopping))
+        return Comparison(seed, state, not reason, _stop_and_find_harm(lab, stopping), reason)
 
 
 def _disturb(lab, event, node: str, other: str) -> None:
@@ -96,8 +99,8 @@ def _disturb(lab, event, node: str, other: str) -> None:
 
 
 def _stop_and_find_harm(lab, stopping: list[str]) -> str:
-    """Reboot the nodes, and return what went wrong, or "" if quorum held and their members came back."""
-    machines = [lab.machines.hosts[name] for name in stopping]
+    """Reboot the nodes, and return what went wrong, or "" if quorum held and the running members came back."""
+    machines = [machine for name in stopping if _has_active_server(machine := lab.machines.hosts[name])]
     servers = [(machine, db, machine.disks[db].header.sid) for machine in machines for db in machine.disks]
     oracle, started = FileOracle(lab), lab.now()
     lab.inject(Fault(FaultKind.NODE_DOWN, tuple(stopping)))
@@ -118,6 +121,10 @@ def _stop_and_find_harm(lab, stopping: list[str]) -> str:
     return "a member did not start again from its files"
 
 
+def _has_active_server(machine) -> bool:
+    return any(process.state is not None and not process.paused for process in machine.servers.values())
+
+
 def _is_running(machine, database: Database, server_id: str) -> bool:
     process = machine.servers.get(database)
     return process is not None and process.state is not None and process.disk.header.sid == server_id
@@ -129,16 +136,18 @@ def main() -> int:
     parser.add_argument("--count", type=int, default=200)
     parser.add_argument("-v", action="store_true", help="also list the unnecessary refusals")
     options = parser.parse_args()
-    totals = Counter()
+    totals, reasons = Counter(), Counter()
     for seed in range(options.first, options.first + options.count):
         result = compare(seed)
         kind = {(True, True): "wrong yes", (True, False): "right yes", (False, True): "right no"}.get(
             (result.is_allowed, bool(result.harm)), "unnecessary no"
         )
         totals[kind] += 1
+        reasons[result.reason] += kind == "unnecessary no"
         if kind == "wrong yes" or (options.v and kind == "unnecessary no"):
             print(f"{kind}: seed {seed}: {result.state}: {result.harm or 'no harm'}", flush=True)
     print(dict(totals))
+    print("unnecessary refusals by reason:", dict((+reasons).most_common()))
     return int(totals["wrong yes"] > 0)
 
 

@@ -162,6 +162,24 @@ def _lose_quorum(lab: Lab) -> None:
 # -- Disturbances --
 
 
+def reserve_lock(lab: Lab, expires: int = 2**32) -> None:
+    """Write the Lease of a node's stop, which is valid until the Unix time ``expires``."""
+    annotations = {"ovnswap/run-id": f"stop-{B}", "ovnswap/expires": str(expires)}
+    metadata = {"name": "ovnswap", "namespace": lab.spec.namespace, "annotations": annotations}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}}
+    lab.kube.store.create("Lease", lab.spec.namespace, lease)
+
+
+def _reserve_before_restart(lab: Lab) -> HarmCheck:
+    reserve_lock(lab)
+    return _watch_pods(lab, A, B, C)
+
+
+def _reserve_before_kick(lab: Lab) -> HarmCheck:
+    reserve_lock(lab)
+    return _watch_members(lab)
+
+
 def _partition_member(lab: Lab) -> HarmCheck:
     _elect(lab, B, NB)
     _inject(lab, FaultKind.NB_CUT, A, 12.0)
@@ -325,6 +343,8 @@ _RETIRE = {"request": replace(REMOVE, from_kubernetes=True), "skips_earlier_step
 
 DISTURBANCES = (
     Disturbance(rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
+    Disturbance(rules.LOCK_FREE, "roll", disturb=_reserve_before_restart, **_ROLL),
+    Disturbance(rules.LOCK_FREE, "kick", REPLACE, steps.Remove, _reserve_before_kick),
     Disturbance(rules.OTHERS_HEALTHY, "roll", disturb=_partition_member, **_ROLL),
     Disturbance(rules.OTHERS_HEALTHY, "restart", disturb=_partition_member, **_RESTART),
     Disturbance(rules.OTHERS_HEALTHY, "make-room", disturb=_partition_member, **_MAKE_ROOM),

@@ -149,6 +149,9 @@ class ExtendedShell(OperatorShell):
                     return call.fail(error.seen)
             case ["create"]:  # The script creates the Lease that stores the run records.
                 lab.notes.append("")
+            case ["get", "lease", _] if "ovnswap/expires" in form:
+                lease = lab.kube.store.find("Lease", lab.spec.namespace, "ovnswap")
+                call.say(format_objects(form, [lease], single=True) if lease is not None else "")
             case [verb, "lease", _, *notes]:
                 lab.notes += [note.partition("=")[2] for note in notes if lab.notes and verb == "annotate"]
                 call.say("".join(lab.notes[-1:]))

@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from types import TracebackType
 
+from fake_kube.objects import EPOCH
 from tests.support.pseudo_terminal import TerminalProgram
 from tests.support.truth.console import ShellResult, run_on_node
 from tests.support.truth.console import run_command as type_line
@@ -51,7 +52,7 @@ class Terminal:
         for name in ("asked", "code"):
             os.mkfifo(path / name)
         (path / "bin").mkdir()
-        for name in ("kubectl", "sleep"):
+        for name in ("kubectl", "sleep", "date"):
             (path / "bin" / name).write_text(PROGRAM.format(at=path))
             (path / "bin" / name).chmod(0o755)
         self._thread = threading.Thread(target=self._serve_requests)
@@ -78,6 +79,10 @@ class Terminal:
         if arguments[0] == "sleep":
             self.lab.sleep(float(arguments[1]))
             return ShellResult(0, "")
+        if arguments == ["date", "+%s"]:  # A script compares the lock's expiry with this clock.
+            return ShellResult(0, f"{int(EPOCH.timestamp() + self.lab.now())}\n")
+        if arguments[0] == "date":
+            return type_line(self.lab, shlex.join(arguments))
         self.calls.append(arguments[1:])
         self.lab.sleep(TAKES)
         if self.interrupt_after and self.interrupt_after in " ".join(arguments):

@@ -15,6 +15,7 @@ from harness.cluster.preflight import WARN, Check
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures._node_stop import check_live_stop
+from harness.procedures._stop_checks import check_deletion, is_allowed
 from harness.report._stop_verdict import format_stop_verdict
 from tests.support.cli import TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
@@ -74,7 +75,50 @@ def test_five_members_may_stop_one_while_another_is_down(create_lab) -> None:
     lab.sleep(90)
     assert refusals(lab, B) == set()
     assert refusals(lab, B, C) == {"Q-STOP"}
-    assert "RESTART" in refusals(lab, E), "its files cannot be verified"
+    assert refusals(lab, E) == set()
+
+
+@pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PAUSE], ids=str)
+def test_member_that_is_down_may_reboot_only_if_others_have_quorum(create_lab, kind: FaultKind) -> None:
+    lab = create_lab()
+    lab.inject(Fault(kind, (C,)))
+    lab.sleep(20)
+    assert (refusals(lab, C), refusals(lab, B)) == (set(), {"Q-STOP"})
+    lab.inject(Fault(kind, (B,)))
+    lab.sleep(20)
+    assert "Q-STOP" in refusals(lab, C)
+
+
+@pytest.mark.parametrize("members", ["1", "2"])
+@pytest.mark.parametrize("command", ["check", "apply"])
+def test_accept_stall_allows_stop_in_small_cluster(command: str, members: str) -> None:
+    arguments = command, "stop", A, "--backend", "sim", "--members", members
+    refused = ovnswap(*arguments)
+    assert (refused.exit_code, "--accept-stall" in refused.stdout) == (ExitCode.REFUSED, True)
+    assert ovnswap(*arguments, "--accept-stall").exit_code == ExitCode.OK
+
+
+def test_accept_stall_does_not_allow_other_quorum_losses(create_lab) -> None:
+    lab = create_lab()
+    assert not is_allowed(check_live_stop(lab, (A, B), accept_stall=True))
+    lab.inject(Fault(FaultKind.NODE_DOWN, (C,)))
+    lab.sleep(60)
+    assert not is_allowed(check_live_stop(lab, (B,), accept_stall=True))
+
+
+def test_node_may_be_deleted_only_if_leaders_do_not_list_it(create_lab) -> None:
+    lab = create_lab()
+
+    def may_delete(name: str) -> bool:
+        return is_allowed(check_deletion(lab.view(), [lab.view().node(name)]))
+
+    assert (may_delete(C), may_delete(D)) == (False, True)
+    lab.inject(Fault(FaultKind.NODE_DOWN, (C,)))
+    lab.sleep(400)
+    assert not may_delete(C)
+    lab.inject(Fault(FaultKind.NODE_DOWN, (B,)))
+    lab.sleep(60)
+    assert not may_delete(D)
 
 
 def test_stop_is_refused_if_another_member_was_kicked_from_one_database(create_lab) -> None:
