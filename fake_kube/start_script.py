@@ -4,8 +4,30 @@
 the waiting for requests that have a timeout. Addresses are plain IPs as in NODE_IPS, ``db`` is ``"nb"`` or ``"sb"``,
 and times are in seconds.
 
-Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8). docs/reference/kube-ovn-scripts.md compares
-the model with each release.
+Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8). docs/internals/kube-ovn-scripts.md describes
+the script of each release.
+
+These operations are not modeled:
+
+- The kernel check. A new node's pod fails before it contacts a member, so the membership is unchanged.
+- ``DB_CLUSTER_ADDR`` and names that end in ``.svc``. Only hosted control planes use them.
+- The check of the TLS versions and ciphers, the schema conversion and the certificate watcher. No plan changes those
+  settings, the image or the certificates.
+- Standalone servers for an empty NODE_IPS (in ``sim``), and their health check. No plan empties NODE_IPS.
+- ``ovsdb-tool fix-cluster`` (since v1.11.10), which needs Kube-OVN's OVS patch. The model treats it as failing. If it
+  succeeds, the server returns with its ID and a shorter log, which the ``stale-disk`` fault rehearses.
+- The copy of a damaged file, which is never read. In the model, a full disk also keeps the server down.
+- The creation of ``*_local_config.db`` (since v1.12.0). If the script skips it, the previous start's file is used, and
+  no plan removes that file.
+- The ``ssl:`` addresses of a rebuilt file in v1.10 and v1.11 with TLS. That server cannot join, but the members are
+  not affected, and ``repair`` renames the file.
+- The missing brackets around IPv6 addresses in the second leader lookup of v1.10 and v1.11. The server then joins
+  through the first address, which fails without affecting the members if that address is down or is its own.
+- The restriction of file permissions, which fails if a file belongs to another user. An init container changes the
+  owner whenever a pod is created.
+
+After a failure to create a file, the model exits 30 s earlier than the script. The simulator requires a leader for the
+write of OVN_VERSION_COMPATIBILITY, but does not append that write to the log.
 """
 
 from __future__ import annotations

@@ -10,7 +10,20 @@ addresses in that pod's list, and need the leader of nb:
 
 An ovn-northd that cannot find a leader also backs off, until it tries only one address every 8 s. If that instance is
 needed later, sb receives no changes until it has reconnected. The leader of sb must therefore leave the old node
-early too.
+early too. The back-off starts after one attempt at each address, and doubles from 1 s. Run digests exclude it, because
+no procedure can control which successor OVSDB chooses.
+
+``harness.runner.start_guard`` applies these rules before each step and at each poll, so a stall lasts longer if exec
+is slow. ``harness.procedures.steps.leadership`` applies them before a member stops. It also moves the leader of sb to
+the new node before the leader of nb restarts, unless sb is larger than about 45 MiB (90 MiB since OVS 3.3).
+
+OVS 3.1 before 3.1.5 always chooses the same successor, so leadership can alternate between the old node and the next
+member to restart. The runner then moves it once that member has stopped. If the member's new pod starts first, it can
+exit once.
+
+Another order of steps cannot replace the transfers. To list every live member in every new pod, a removal would have
+to kick first, which loses quorum with three members. ``bench/nb_leader.py`` compares both designs, and
+``bench/nb_to_sb.py`` measures the time from nb to sb on real servers.
 """
 
 from __future__ import annotations

@@ -25,6 +25,22 @@ STEP_GROUPS = {
 }
 """The heading for each module of ``harness.procedures.steps`` that defines steps."""
 
+SUMMARY_ONLY_MODULES = ("repair", "recover", "_restore")
+"""The modules whose steps get only a summary, except for :data:`MEMBERSHIP_STEPS`."""
+
+MEMBERSHIP_STEPS = (steps.AwaitVoter, steps.RemoveStale, steps.RestartWriter)
+"""The steps of those modules that a removal, addition or replacement also uses."""
+
+NAME_ONLY_FIELDS: dict[type, set[str]] = {
+    ClusterView: {
+        *("northd_probe_ms", "remarks", "backups", "logs", "from_input"),
+        *("symptoms", "evidence", "certificates", "chains", "accepted"),
+    },
+    Pod: {"reason", "behind", "messages", "memory_limit", "unready_since", "init_container"},
+    Workload: {"placing", "unsupported", "saved", "settings", "sets_version_compatibility"},
+}
+"""The fields that are listed without their description, because they serve mainly for diagnosis."""
+
 
 def format_table(headings: tuple[str, ...], rows: list[tuple[str, ...]]) -> str:
     lines = [" | ".join(cell.replace("|", "\\|") for cell in row) for row in (headings, *rows)]
@@ -48,11 +64,19 @@ def format_parameter(field: Field) -> str:
     return field.name if field.default is MISSING else f"{field.name}={field.default!r}".replace("'", '"')
 
 
+def format_signature(cls: type[steps.Step]) -> str:
+    return f"`{cls.__name__}({', '.join(map(format_parameter, fields(cls)))})`"
+
+
+def format_summary(owner: object) -> str:
+    """Return the first paragraph of the docstring of ``owner``, on one line."""
+    return " ".join(parse_docstring(owner)[0].partition("\n\n")[0].split())
+
+
 def format_step(cls: type[steps.Step]) -> str:
     body, attributes = parse_docstring(cls)
-    signature = f"`{cls.__name__}({', '.join(map(format_parameter, fields(cls)))})`"
     arguments = "\n".join(f"- `{name}`: {description}" for name, description in attributes.items())
-    return "\n\n".join(filter(None, (f"### {cls.__name__}", signature, body, arguments)))
+    return "\n\n".join(filter(None, (f"### {cls.__name__}", format_signature(cls), body, arguments)))
 
 
 def format_steps() -> str:
@@ -60,17 +84,15 @@ def format_steps() -> str:
     classes = [
         cls for cls in exported if inspect.isclass(cls) and issubclass(cls, steps.Step) and cls is not steps.Step
     ]
-    groups: dict[str, list[type[steps.Step]]] = {title: [] for title in STEP_GROUPS.values()}
+    groups: dict[str, list[type[steps.Step]]] = {module: [] for module in STEP_GROUPS}
     for cls in classes:
-        groups[STEP_GROUPS[cls.__module__.rpartition(".")[2]]].append(cls)
-    links = [
-        (title, ", ".join(f"[{cls.__name__}](#{cls.__name__.lower()})" for cls in group))
-        for title, group in groups.items()
-    ]
-    parts = ["## Index", format_table(("Purpose", "Steps"), links)]
-    for title, group in groups.items():
-        parts += [f"## {title}", *map(format_step, group)]
-    return "\n\n".join(parts) + "\n"
+        groups[cls.__module__.rpartition(".")[2]].append(cls)
+    parts = []
+    for module, group in groups.items():
+        brief = [cls for cls in group if module in SUMMARY_ONLY_MODULES and cls not in MEMBERSHIP_STEPS]
+        summaries = "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in brief)
+        parts += [f"## {STEP_GROUPS[module]}", summaries, *(format_step(cls) for cls in group if cls not in brief)]
+    return "\n\n".join(filter(None, parts)) + "\n"
 
 
 def format_argument_forms() -> str:
@@ -86,18 +108,21 @@ def format_method(name: str, member: object) -> tuple[str, ...]:
     signature = inspect.signature(function)
     untyped = [item.replace(annotation=item.empty) for item in signature.parameters.values() if item.name != "self"]
     parameters = "" if isinstance(member, property) else str(inspect.Signature(untyped))
-    summary = parse_docstring(function)[0].partition("\n\n")[0]
+    summary = format_summary(function)
     assert summary, f"{name} needs a docstring"
-    return f"`{name}{parameters}`", f"`{signature.return_annotation}`", " ".join(summary.split())
+    return f"`{name}{parameters}`", f"`{signature.return_annotation}`", summary
 
 
 def format_class(cls: type) -> str:
     """Return the fields that the docstring of ``cls`` describes, and all of its public methods and properties."""
     body, attributes = parse_docstring(cls)
     types = {field.name: field.type for field in fields(cls)}
+    public = [name for name in types if not name.startswith("_")]
+    missing = [name for name in public if name not in attributes]
+    assert cls is not ClusterView or not missing, f"describe {missing} in the docstring of ClusterView"
+    attributes = {name: text for name, text in attributes.items() if name not in NAME_ONLY_FIELDS.get(cls, ())}
     rows = [(f"`{name}`", f"`{types[name]}`", description) for name, description in attributes.items()]
-    undescribed = [f"`{name}`" for name in types if name not in attributes and not name.startswith("_")]
-    assert cls is not ClusterView or not undescribed, f"describe {undescribed} in the docstring of ClusterView"
+    undescribed = [f"`{name}`" for name in public if name not in attributes]
     for name, member in vars(cls).items():
         if not name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
             rows.append(format_method(name, member))

@@ -1,11 +1,18 @@
-"""Compare kubectl and ovnswap on many forms of kubeconfig, and generate the table in the documentation."""
+"""Compare kubectl and ovnswap on many forms of kubeconfig.
+
+For each form, the client reads a pod and runs a command in it. A result such as "alice" is the identity that the API
+server authenticated for both requests. The server is the lab's API server, behind mock proxies and gateways on
+loopback, so these tests cover no real identity provider, proxy or gateway.
+
+The clients differ in one form. If a gateway supports SPDY but not WebSocket, kubectl works and ovnswap reports
+``exec-failed``.
+"""
 
 from __future__ import annotations
 
 import base64
 import json
 import os
-import re
 import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -23,9 +30,7 @@ from tests.support.cli import ovnswap
 from tests.support.lab.gateways import LOOPBACK
 from tests.support.lab.kubeconfigs import CONTEXT, PLUGIN_API, PROXIED_HOST, Setup, encode, prepare_setup
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
-from tests.support.paths import ROOT
 
-DOC_PATH = ROOT / "docs" / "internals" / "kubeconfig-tests.md"
 PASSWORD = "p@ss:w/rd-of-the-proxy"
 LOGIN = f"carol:{quote(PASSWORD, safe='')}@"
 PROXIED = "alice, through the proxy"
@@ -327,22 +332,13 @@ def test_status_reports_exec_failed_if_gateway_blocks_websocket(shared_lab: Lab,
 @pytest.mark.slow
 @needs_kubectl
 @needs_socks
-def test_documented_table_matches_kubectl_and_ovnswap(shared_lab: Lab, tmp_path: Path) -> None:
-    lines = ["| Kubeconfig or environment | kubectl | ovnswap |", "|---|---|---|"]
+def test_ovnswap_matches_kubectl_unless_gateway_blocks_websocket(shared_lab: Lab, tmp_path: Path) -> None:
     for name, case in FORMS.items():
         (tmp_path / name).mkdir()
         with prepare_setup(shared_lab, tmp_path / name, case.apply) as setup:
             kubectl_result, ovnswap_result = setup.observe_kubectl(), setup.observe_ovnswap()
-        if name != "no_websocket":
-            assert (
-                ovnswap_result.startswith("fails") if kubectl_result == "fails" else ovnswap_result == kubectl_result
-            ), (name, kubectl_result, ovnswap_result)
-        lines.append(f"| {case.title} | {kubectl_result} | {ovnswap_result} |")
-    table = "\n".join([*lines, ""])
-    text = DOC_PATH.read_text(encoding="utf-8")
-    match = re.search(r"<!-- kubeconfig forms -->\n(.*?)<!-- end -->", text, re.DOTALL)
-    assert match is not None
-    if os.environ.get("OVN_REWRITE"):
-        DOC_PATH.write_text(text[: match.start(1)] + table + text[match.end(1) :], encoding="utf-8")
-    else:
-        assert match[1] == table, "OVN_REWRITE=1 regenerates the table"
+        assert ovnswap_result == case.expected, case.title
+        if name == "no_websocket":
+            assert kubectl_result == "alice"
+        else:
+            assert kubectl_result == ("fails" if ovnswap_result.startswith("fails") else ovnswap_result), case.title

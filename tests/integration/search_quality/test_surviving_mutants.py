@@ -1,4 +1,4 @@
-"""Check the page that classifies the mutants that survive the gate without a baseline."""
+"""Check the README that classifies the mutants that survive the gate without a baseline."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from pathlib import Path
 
 import pytest
 
@@ -19,7 +20,7 @@ from tests.support.paths import ROOT
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
 SURVIVORS = [(label, mutation) for label in mutant_records.GUARDED for mutation in RECORDS[label].survivors]
-PAGE = (ROOT / "docs" / "internals" / "surviving-mutants.md").read_text(encoding="utf-8")
+PAGE = Path(__file__).with_name("README.md").read_text(encoding="utf-8")
 ROWS = [line.split(" | ") for line in PAGE.splitlines() if line.startswith("| `")]
 
 

@@ -1,4 +1,4 @@
-"""The start script model and the offline image's script follow each release (docs/reference/kube-ovn-scripts.md)."""
+"""The start script model and the offline image's script follow each release (docs/internals/kube-ovn-scripts.md)."""
 
 from __future__ import annotations
 

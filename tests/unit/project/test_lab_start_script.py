@@ -1,4 +1,4 @@
-"""Check that the start scripts of the kind lab and of fake_kube make the same decisions (see docs/internals/facts.md).
+"""Check that the start scripts of the kind lab and of fake_kube agree (see docs/internals/kube-ovn-scripts.md).
 
 Each action in ``decisions.sh`` is replaced by a stub that sends a request to the test. The test responds to both
 scripts from identical fake hosts, and expects the same requests in the same order.
@@ -315,7 +315,7 @@ def test_ovn_version_compatibility_makes_both_start_scripts_require_nb_leader_in
 
 
 def test_start_scripts_agree_if_address_is_prefix_of_listed_address(shell: Shell) -> None:
-    """Older releases match by substring, so they find 10.0.0.3 in 10.0.0.30 (see docs/internals/facts.md)."""
+    """Older releases match by substring, so they find 10.0.0.3 in 10.0.0.30."""
     host = ({"nb": MEMBER, "sb": MEMBER}, {"nb": "10.0.0.30", "sb": "10.0.0.30"}, (), 0)
     for release in RELEASES:
         compare(shell, release, "10.0.0.30,10.0.0.4", host, {"POD_IP": "10.0.0.3"})
