@@ -179,5 +179,5 @@ def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[Ru
 def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, reason: str = "") -> LintFinding:
     """Build a finding for one of the :data:`LINE_RULES` rules. ``reason`` defaults to the rule's title."""
     return LintFinding(
-        name, LINE_RULES[name][0], file, line or 1, problem, reason or LINE_RULES[name][1], "docs/how-to/gate.md", fix
+        name, LINE_RULES[name][0], file, line or 1, problem, reason or LINE_RULES[name][1], "docs/how-to/lint.md", fix
     )
