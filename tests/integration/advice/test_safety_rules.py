@@ -1,4 +1,9 @@
-"""Violate each safety rule on each route to production. The route must stop before the harmful action."""
+"""Violate each safety rule on each route to production. The route must stop before the harmful action.
+
+To add a rule, add it to ``harness/procedures/safety_rules.py``, and add a disturbance that violates it to
+``tests/support/safety_rules/disturbances.py``. These tests then run that disturbance on every route. They fail if a
+route performs the harmful action, unless the rule is declared as not enforced there.
+"""
 
 from __future__ import annotations
 

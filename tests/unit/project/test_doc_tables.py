@@ -79,8 +79,7 @@ def format_rule_enforcement() -> str:
         for route, default in ((Route.GUIDE, withholds), (Route.SCRIPT, rule.apply)):
             how = rule.get_enforcement(route)
             if how != default:
-                text = "Same as the printed commands." if how == rule.commands else describe(how)
-                differences.append(f"`{route.value}`: {text}")
+                differences.append(f"`{route.value}`: {describe(how)}")
         rows.append((rule.id, describe(rule.apply), describe(rule.commands), " ".join(differences)))
     return format_table(("ID", Route.APPLY.value, Route.COMMANDS.value, "Other routes"), rows)
 
