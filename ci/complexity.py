@@ -16,7 +16,7 @@ from radon.complexity import add_inner_blocks, cc_visit
 from radon.visitors import Function
 
 ROOT = Path(__file__).resolve().parents[1]
-PACKAGES = ("procedures", "runner", "operations", "invariants", "rehearsal")
+PACKAGES = ("procedures", "runner", "operations", "invariants", "rehearsal", "cluster", "executors")
 MAX_COMPLEXITY = 20
 
 

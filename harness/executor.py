@@ -215,7 +215,7 @@ def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
 
     Executors provide this through an optional ``previous_log`` method. The reply fails if the log is not available.
     """
-    read = _find_method(executor, EventLog.previous_log)
+    read = find_optional_method(executor, EventLog.previous_log)
     return read(pod, lines) if read is not None else Reply(1, "this backend does not provide logs")
 
 
@@ -368,7 +368,7 @@ class LabResources(Protocol):
         """Describe the processes and files that remain after :meth:`Executor.close`."""
 
 
-def _find_method(executor: object, method: Callable[Concatenate[Any, _P], T]) -> Callable[_P, T] | None:
+def find_optional_method(executor: object, method: Callable[Concatenate[Any, _P], T]) -> Callable[_P, T] | None:
     """Return the executor's implementation of the protocol method ``method``, or None if it has none.
 
     ``isinstance`` is not suitable. Since Python 3.12, it ignores methods that a wrapper forwards with ``__getattr__``.
@@ -384,18 +384,18 @@ def can_restore_rows(executor: object) -> bool:
     """
     while (inner := getattr(executor, "inner", None)) is not None:
         executor = inner
-    return _find_method(executor, BackupRestores.restore_rows) is not None
+    return find_optional_method(executor, BackupRestores.restore_rows) is not None
 
 
-def _list_leftovers(executor: Executor) -> list[str]:
+def list_leftovers(executor: Executor) -> list[str]:
     """Describe the processes and files that the closed ``executor`` failed to remove."""
-    leftovers = _find_method(executor, LabResources.leftovers)
+    leftovers = find_optional_method(executor, LabResources.leftovers)
     return [] if leftovers is None else [str(leftover) for leftover in leftovers()]
 
 
-def _check_file(executor: Executor, database: Database, node: str) -> str | None:
+def check_member_file(executor: Executor, database: Database, node: str) -> str | None:
     """Call :meth:`FileChecks.file_damage`. If the executor lacks it, issue a warning and return None (unverified)."""
-    check = _find_method(executor, FileChecks.file_damage)
+    check = find_optional_method(executor, FileChecks.file_damage)
     if check is None:
         problem = f"the {database} file on {node} is not verified ({type(executor).__name__} has no file_damage method)"
         warnings.warn(f"{problem} -> implement harness.executor.FileChecks", RuntimeWarning, stacklevel=2)
@@ -409,7 +409,7 @@ def file_damage(executor: Executor, database: Database, node: str) -> str:
     The result "" means that no damage was found, not that the file is intact. The check may not have finished, which
     does not block a change (see the finding ``file-not-verified``). An executor without the check causes a warning.
     """
-    return _check_file(executor, database, node) or ""
+    return check_member_file(executor, database, node) or ""
 
 
 def check_conversion(executor: Executor, database: Database, node: str, source: str = "") -> Reply:
@@ -418,5 +418,5 @@ def check_conversion(executor: Executor, database: Database, node: str, source: 
     Executors provide this through an optional ``check_conversion`` method, which all built-in backends have. Executors
     that were written for an earlier release lack it. They can still run a recovery, and the reply reports the omission.
     """
-    check = _find_method(executor, FileChecks.check_conversion)
+    check = find_optional_method(executor, FileChecks.check_conversion)
     return check(database, node, source) if check is not None else Reply(0, "skipped: this backend has no such check")

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
-from harness.executor import LabExecutor, LabResources, _find_method, _list_leftovers
+from harness.executor import LabExecutor, LabResources, find_optional_method, list_leftovers
 from harness.tape import Tape
 
 
@@ -56,9 +56,9 @@ class Lab:
         finally:
             executor.close()
             if self._keep:
-                where = _find_method(executor, LabResources.where)
+                where = find_optional_method(executor, LabResources.where)
                 self.kept.append(str(executor if where is None else where()))
-            elif leftovers := _list_leftovers(executor):
+            elif leftovers := list_leftovers(executor):
                 raise AssertionError(f"the {self.backend} backend failed to clean up: {', '.join(leftovers)}")
 
     def close(self) -> None:

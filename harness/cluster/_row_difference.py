@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION, _run_ovsdb_tool
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION, run_ovsdb_tool
 
 TRANSACTION_COMMENT = "ovnswap restore"
 
@@ -94,7 +94,7 @@ def read_rows(path: Path) -> DatabaseRows:
     """
     with tempfile.TemporaryDirectory(prefix="ovnswap-rows-") as directory:
         snapshot = Path(directory) / "snapshot"
-        _run_ovsdb_tool(path, "compact", str(path.absolute()), str(snapshot))
+        run_ovsdb_tool(path, "compact", str(path.absolute()), str(snapshot))
         with snapshot.open(encoding="utf-8", newline="\n") as file:
             _, schema, _, record = (file.readline() for _ in range(4))  # Each record follows a header line.
     content = json.loads(record or "{}", object_hook=_serialize_row)

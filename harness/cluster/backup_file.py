@@ -236,7 +236,7 @@ def read_backup(path: Path) -> BackupFile:
     if is_clustered(path):
         todo = f"ovnswap convert {word(str(path))} NEW_FILE, then pass NEW_FILE"
         raise BadInput(f"{path} is a clustered database file, not a standalone backup", todo=todo)
-    name = _run_ovsdb_tool(path, "db-name", str(path)).strip()
+    name = run_ovsdb_tool(path, "db-name", str(path)).strip()
     database = next((candidate for candidate in Database if candidate.schema == name), None)
     if database is None:
         raise BadInput(
@@ -244,7 +244,7 @@ def read_backup(path: Path) -> BackupFile:
             why="expected OVN_Northbound or OVN_Southbound",
             todo="pass a backup of nb or sb",
         )
-    _run_ovsdb_tool(path, "show-log", str(path))  # This reads every record, so it fails on a truncated file.
+    run_ovsdb_tool(path, "show-log", str(path))  # This reads every record, so it fails on a truncated file.
     records = read_records(path)
     if (partial := diagnose_loading(records)) is not None:
         raise partial.to_error(path)
@@ -259,12 +259,12 @@ def read_backup(path: Path) -> BackupFile:
     selected = {name: "_uuid" for name in SUMMARIZED_TABLES[database] if name in tables}
     selected |= {table: "options"} if table in tables else {}
     queries = [{"op": "select", "table": name, "where": [], "columns": [column]} for name, column in selected.items()]
-    answers = json.loads(_run_ovsdb_tool(path, "query", str(path), json.dumps([database.schema, *queries])))
+    answers = json.loads(run_ovsdb_tool(path, "query", str(path), json.dumps([database.schema, *queries])))
     table_rows = {name: answer.get("rows", []) for name, answer in zip(selected, answers, strict=False)}
     if table in tables and not table_rows.get(table):
         raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="use another backup")
     rows = {name: len(table_rows[name]) for name in SUMMARIZED_TABLES[database] if name in table_rows}
-    version = _run_ovsdb_tool(path, "db-version", str(path)).strip()
+    version = run_ovsdb_tool(path, "db-version", str(path)).strip()
     identity = (
         str(dict(table_rows[table][0]["options"][1]).get(INSTALLATION_ID_OPTION, "")) if table in table_rows else ""
     )
@@ -284,7 +284,7 @@ def _find_last_date(records: Sequence[bytes]) -> datetime | None:
     return None
 
 
-def _run_ovsdb_tool(path: Path, *command: str) -> str:
+def run_ovsdb_tool(path: Path, *command: str) -> str:
     timeout = extend_timeout(TOOL_TIMEOUT, path.stat().st_size)
     try:
         done = subprocess.run(["ovsdb-tool", *command], capture_output=True, text=True, timeout=timeout, check=False)

@@ -1,6 +1,6 @@
 """The time and the memory that OVN needs for large databases. The simulator and the preflight checks share this model.
 
-The values were measured with the benchmark that docs/explanation/evidence.md describes. Other hardware and other rows
+The values were measured with the benchmark that bench/results.md describes. Other hardware and other rows
 can differ by a factor of two or more.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.view import ClusterView
 

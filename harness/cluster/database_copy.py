@@ -113,13 +113,20 @@ def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> l
             commit = last - status.uncommitted
             copies.append(DatabaseCopy(database, "", status.cluster_id, own, status.term, last, commit, members))
             read.add(database.file)
-        for name in (name for name in names or () if name not in read):
-            if name.startswith(database.file) and _PRESERVED_SUFFIX.fullmatch(name.removeprefix(database.file)):
-                # A cluster ID in a file name serves as evidence that a recovery has replaced that cluster (see
-                # was_replaced). Do not use this evidence if reading the file failed.
-                match = None if name in unread else _CLUSTER_ID_PATTERN.match(name.partition(LAST_COPY)[2])
-                copies.append(DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ()))
+        copies += _infer_preserved_copies(database, [name for name in names or () if name not in read], unread)
     return [replace(copy, node=node.name) for copy in copies]
+
+
+def _infer_preserved_copies(database: Database, names: Iterable[str], unread: set[str]) -> list[DatabaseCopy]:
+    """Describe the preserved copies of ``database`` among the files ``names`` from their names alone."""
+    copies = []
+    for name in names:
+        if name.startswith(database.file) and _PRESERVED_SUFFIX.fullmatch(name.removeprefix(database.file)):
+            # A cluster ID in a file name serves as evidence that a recovery has replaced that cluster (see
+            # was_replaced). Do not use this evidence if reading the file failed.
+            match = None if name in unread else _CLUSTER_ID_PATTERN.match(name.partition(LAST_COPY)[2])
+            copies.append(DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ()))
+    return copies
 
 
 def unread_files(
@@ -183,18 +190,26 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
     if pair is None or pair[1].cluster_id is None:
         return ()
     leader_cluster = pair[1].cluster_id
-    following = {
-        node: status
-        for node, status in view.statuses(database)
-        if status.cluster_id == leader_cluster and status.has_leader
-    }
-    end = max(status.log_end - 1 for status in following.values())
+    following = _find_log_ends(view, database, leader_cluster)
+    end = max(following.values())
     rest = [copy for copy in copies if copy.members and not copy.is_kept and copy.node not in following]
     same = [copy for copy in rest if copy.cluster_id == leader_cluster and copy.commit > end]
-    other = [copy for copy in rest if copy.cluster_id != leader_cluster and not was_replaced(copy, copies)]
-    other = [copy for copy in other if not is_foreign(view, copy)]
     threshold = end if len(pair[1].servers) > 1 else min(end, FIRST_ENTRIES)
-    return rank_copies([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > threshold)])
+    other = [copy for copy in rest if copy.cluster_id != leader_cluster]
+    return rank_copies([*same, *(copy for copy in other if _may_have_rows(view, copy, copies, threshold))])
+
+
+def _find_log_ends(view: ClusterView, database: Database, cluster_id: str) -> dict[str, int]:
+    """Return the last log index of each server of the Raft cluster ``cluster_id`` that knows a leader, by node."""
+    statuses = view.statuses(database)
+    return {node: item.log_end - 1 for node, item in statuses if item.cluster_id == cluster_id and item.has_leader}
+
+
+def _may_have_rows(view: ClusterView, copy: DatabaseCopy, copies: Sequence[DatabaseCopy], threshold: int) -> bool:
+    """Check whether ``copy``, which is of another Raft cluster, may have rows that the running database lacks."""
+    if was_replaced(copy, copies) or is_foreign(view, copy):
+        return False
+    return len(copy.members) > 1 or copy.index > threshold
 
 
 def copies_possibly_ahead(view: ClusterView, node: str, files: NodeFiles) -> tuple[Database, ...]:

@@ -22,7 +22,7 @@ _DAMAGE_MESSAGE_PATTERN = re.compile(
 
 Two messages that start with "record N" are excluded, because they are only informational.
 """
-_NO_RECORDS = "all logs are empty"
+NO_RECORDS_MESSAGE = "all logs are empty"
 """The error that ``check-cluster`` prints for a file with a snapshot but no log entries. Such a file is valid."""
 _STORAGE_PREFIX = "file check failed: "
 

@@ -1,4 +1,4 @@
-"""Differences between Kube-OVN releases that affect membership changes (see docs/internals/facts.md)."""
+"""Differences between Kube-OVN releases that affect membership changes (see docs/internals/kube-ovn-scripts.md)."""
 
 from __future__ import annotations
 
@@ -6,8 +6,23 @@ import re
 
 _RELEASE_PATTERN = re.compile(r"v?1\.(\d+)\.(\d+)")
 _TAG_PATTERN = re.compile(r"v\d+\.\d+\.\d+")
-_OVS_BRANCH_BY_MINOR = {10: "2.17", 11: "2.17", 12: "3.1", 13: "3.3", 14: "3.3"}
-"""The OVS branch in the image of each minor release (dist/images/Dockerfile.base). It is 3.5 since v1.15.0."""
+_OVS_PATCH_RELEASES = (
+    ((10, 0), "2.17"),
+    ((11, 17), "2.17.10"),
+    ((12, 0), "3.1"),
+    ((12, 12), "3.1.5"),
+    ((13, 0), "3.3.1"),
+    ((13, 8), "3.3.5"),
+    ((14, 21), "3.3.8"),
+    ((14, 31), "3.3.9"),
+    ((15, 0), "3.5.3"),
+    ((15, 5), "3.5.4"),
+)
+"""The first Kube-OVN release with each set of Raft fixes, as (minor, patch), and the first OVS release with that set.
+
+Kube-OVN builds the tip of an OVS branch, so its image has the fixes that were committed before its tag. v1.14.21 to
+v1.14.26 have the pre-vote fix of OVS 3.3.8, but may lack the two other Raft fixes of that release.
+"""
 
 NEWEST_KUBE_OVN = ("v1.14.41", "v1.15.24", "v1.16.2")
 """The newest release of each maintained Kube-OVN branch whose source was compared with ovnswap's model."""
@@ -42,8 +57,13 @@ def controller_fails_after_leader_change(kube_ovn: str) -> bool:
 
 def ovs_release(kube_ovn: str) -> str:
     """Return the OVS branch of a Kube-OVN release, such as ``3.5``, or "" if it is unknown or older than v1.10."""
-    minor, _ = parse_release(kube_ovn)
-    return _OVS_BRANCH_BY_MINOR.get(minor, "3.5" if minor >= 15 else "")
+    return ".".join(ovs_patch_release(kube_ovn).split(".")[:2])
+
+
+def ovs_patch_release(kube_ovn: str) -> str:
+    """Return the OVS release with the same Raft fixes as a Kube-OVN release, or "" if the release is unknown."""
+    release = parse_release(kube_ovn)
+    return next((ovs for first, ovs in reversed(_OVS_PATCH_RELEASES) if release >= first), "")
 
 
 def allows_spaces_in_node_ips(kube_ovn: str) -> bool:

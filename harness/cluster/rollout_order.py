@@ -195,7 +195,11 @@ def is_deleted_last(view: ClusterView, workload: Workload, node: str) -> bool:
         ready = [pod for pod in ready if pod not in first]
     if len(first) < len(ready):  # A newer ReplicaSet is scaled down later, regardless of deletion costs.
         return False
-    others = [pod for pod in first if pod is not mine]
+    return _outranks(view, mine, [pod for pod in first if pod is not mine])
+
+
+def _outranks(view: ClusterView, mine: Pod, others: Sequence[Pod]) -> bool:
+    """Check whether a ReplicaSet deletes all of its Ready pods ``others`` before ``mine``."""
     if may_have_deletion_cost(view) and any(deletion_cost(mine) <= deletion_cost(pod) for pod in others):
         return False
     if has_deletion_cost(view):

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
-from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
 
 FIRST_ADDRESS_OCTET = 3
@@ -22,7 +22,7 @@ header (the cluster ID and server ID) in a separate file.
 Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
 """
 
-TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs=ovs_patch_release("v1.16.2"))
+TODAY = Versions(kubernetes=(1, 36), kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
 """The versions of a new installation in December 2026, used by ``lab``, ``gate`` and ``rehearse``."""
 
 

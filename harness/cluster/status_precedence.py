@@ -262,12 +262,7 @@ def _choose_statement(
     ``node``.
     """
     before = own.status if own is not None else None
-    matching = [
-        peer_report
-        for peer_report in peer_reports
-        if before is None or before.server_id.startswith(peer_report[0].sid4)
-    ]
-    heard = next((status for _, status in matching or peer_reports if status is not None), None)
+    matching, heard = _match_peer_reports(before, peer_reports)
     order = _compare_reports(own, trusted_report) if own is not None else 1
     if own is not None and before is None and trusted_report.status is not None and not trusted_report.status.is_leader:
         return own  # A follower reports its leader until the next election, even if that leader is down.
@@ -278,6 +273,14 @@ def _choose_statement(
     if own is None or before is None or heard is not None or not matching or order < 0:
         return own
     return _without_status(own, UNREACHABLE_FROM_LEADER) if _is_lost(before, trusted_report.status) else own
+
+
+def _match_peer_reports(
+    own_status: MemberStatus | None, peer_reports: Sequence[PeerReport]
+) -> tuple[list[PeerReport], MemberStatus | None]:
+    """Return the reports about the server that has ``own_status``, and the first status that was inferred."""
+    matching = [peer for peer in peer_reports if own_status is None or own_status.server_id.startswith(peer[0].sid4)]
+    return matching, next((status for _, status in matching or peer_reports if status is not None), None)
 
 
 def _are_consistent(own_status: MemberStatus | None, inferred: MemberStatus) -> bool:

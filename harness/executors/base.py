@@ -356,16 +356,7 @@ class ClusterExecutor(Backend, ABC):
 
         If ``include_all`` is false, omit the DaemonSet pods and the nodes without ovn-central's node label.
         """
-        workloads: list[tuple[Workload, str]] = []
-        central: Object | None = None
-        for kind in ("Deployment", "DaemonSet"):
-            for item, parsed in self._list_parsed(kind, _parse_workload, kind, self.installation.container):
-                if parsed is not None:
-                    newest = self._patcher.newest_version(kind, item)
-                    workloads.append(
-                        parsed if newest is item else (kube_objects.parse_workload(kind, newest, parsed[1]), parsed[1])
-                    )
-                    central = newest if parsed[0].name == CENTRAL else central
+        workloads, central = self._read_workloads()
         addresses = next((w.env.get("NODE_IPS", "") for w, _ in workloads if w.name == CENTRAL), "")
         nodes = self._list_parsed(
             "Node",
@@ -382,20 +373,8 @@ class ClusterExecutor(Backend, ABC):
         unsupported = (
             kube_objects.pending_template_change(central, central_pods, FIELD_MANAGER) if central is not None else ()
         )
-        controlled = next(
-            (w for w, _ in workloads if w.name == CENTRAL and saved_fields.has_temporary_min_ready(w)), None
-        )
-        # Admission webhooks can change any pod field. A pod that differs from the template is therefore marked as
-        # outdated only if the Deployment's status also reports fewer updated pods.
-        if (
-            central
-            and controlled
-            and controlled.updated < sum(p.app == CENTRAL and p.active and is_updated(p, controlled) for _, p in pods)
-        ):
-            pods = [
-                (o, replace(p, behind=p.app == CENTRAL and bool(kube_objects.missing_template_fields(o, central))))
-                for o, p in pods
-            ]
+        if central is not None:
+            pods = _mark_pods_behind(pods, central, next(w for w, _ in workloads if w.name == CENTRAL))
         return ObjectSnapshot(
             nodes=tuple([node for _, node in nodes]),
             pods=tuple([pod for _, pod in pods]),
@@ -404,6 +383,20 @@ class ClusterExecutor(Backend, ABC):
             ),
             central=self._central_pods_by_node([item for item, _ in pods]),
         )
+
+    def _read_workloads(self) -> tuple[list[tuple[Workload, str]], Object | None]:
+        """Return each workload with the name of its container, and the object of ovn-central."""
+        workloads: list[tuple[Workload, str]] = []
+        central: Object | None = None
+        for kind in ("Deployment", "DaemonSet"):
+            for item, parsed in self._list_parsed(kind, _parse_workload, kind, self.installation.container):
+                if parsed is not None:
+                    newest = self._patcher.newest_version(kind, item)
+                    workloads.append(
+                        parsed if newest is item else (kube_objects.parse_workload(kind, newest, parsed[1]), parsed[1])
+                    )
+                    central = newest if parsed[0].name == CENTRAL else central
+        return workloads, central
 
     def _list_parsed(
         self, kind: str, parse: Callable[..., V], *args: object, labels: str = ""
@@ -538,6 +531,22 @@ class ClusterExecutor(Backend, ABC):
 def _manifest_kind(kind: str) -> str:
     """Convert a kubectl resource name, such as ``deployment`` or ``ds``, to the kind used in manifests."""
     return "DaemonSet" if kind.lower() in ("daemonset", "daemonsets", "ds") else "Deployment"
+
+
+def _mark_pods_behind(pods: list[tuple[Object, Pod]], central: Object, workload: Workload) -> list[tuple[Object, Pod]]:
+    """Mark the pods of ovn-central that differ from its template, while a run controls the rollout.
+
+    Admission webhooks can change any pod field. A pod is therefore marked only if the Deployment's status also reports
+    fewer updated pods.
+    """
+    if not saved_fields.has_temporary_min_ready(workload):
+        return pods
+    if workload.updated >= sum(pod.app == CENTRAL and pod.active and is_updated(pod, workload) for _, pod in pods):
+        return pods
+    return [
+        (item, replace(pod, behind=pod.app == CENTRAL and bool(kube_objects.missing_template_fields(item, central))))
+        for item, pod in pods
+    ]
 
 
 def _parse_workload(item: Object, kind: str, central: str) -> tuple[Workload, str] | None:

@@ -12,7 +12,7 @@ from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
-from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, _matching_spec
+from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, build_matching_spec
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.runner import Pace, Progress
 from harness.runner.end_check import check_end_state, wait_until_settled
@@ -64,7 +64,7 @@ def simulate_plan(plan: Plan, view: ClusterView, pace: Pace) -> SimulationResult
 
 def _build_spec(plan: Plan, view: ClusterView) -> ClusterSpec:
     """Return a lab with the members of ``view`` and every other node that the plan names."""
-    if (spec := _matching_spec(plan, view)) is None:
+    if (spec := build_matching_spec(plan, view)) is None:
         raise CannotSimulate(f"the simulator supports 1 to {MAX_SIMULATED_MEMBERS} members")
     named = {getattr(step, "node", "") for step in plan.steps}.difference(spec.node_names())
     others = tuple((node.name, node.address) for node in view.nodes if node.name in named)

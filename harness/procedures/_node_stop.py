@@ -11,7 +11,7 @@ from harness.cluster import DATABASES, ClusterView, Node, health
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.executor import Executor, WaitTimeout, _check_file
+from harness.executor import Executor, WaitTimeout, check_member_file
 from harness.procedures._replication_watch import INTERVAL, ReplicationWatch
 from harness.procedures._stop_checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
@@ -106,7 +106,7 @@ def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
     reports, symptoms = [], list(view.symptoms)
     for report in view.reports:
         database, node = report.database, report.node
-        damage = _check_file(executor, database, node) if report.status is not None else ""
+        damage = check_member_file(executor, database, node) if report.status is not None else ""
         if damage is None:
             cause = f"the {executor.name} backend could not check it"
             symptoms.append(Symptom(SymptomKind.UNVERIFIED_FILE, node, cause, node, database.value))

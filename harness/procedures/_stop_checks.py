@@ -121,10 +121,7 @@ def check_stop(
         checks.append(
             _as_warning(Check("ALIVE", WARN, f"{view.name_at(host)} acknowledges writes slowly", hosts=(host,)))
         )
-    findings = list(diagnosis.findings(view, files))
-    if all(finding.id != "DRIFT" for finding in findings):  # A more specific finding can hide the drift.
-        findings += [check for check in plan_checks.check_drift(view) if check.verdict != OK]
-    for finding in findings:
+    for finding in _list_findings(view, files):
         if finding.id in _CHANGE_FINDINGS:
             checks.append(_as_refusal(finding))
         elif finding.verdict != REFUSED:
@@ -135,14 +132,22 @@ def check_stop(
         else:
             checks.append(_as_refusal(finding))
     checks += [_check_quorum(view, database, stopping, staying - unreliable, accept_stall) for database in DATABASES]
-    for node in members:
-        if node.address in down:
-            seen = f"the member on {node.name} is already down, so its files were not verified"
-            todo = "if it does not return after the reboot: ovnswap status"
-            checks.append(Check(RESTART, WARN, seen, todo=todo, hosts=(node.address,)))
-        else:
-            checks.append(_check_restart(view, node, slow_hosts))
+    checks += [_warn_down(node) if node.address in down else _check_restart(view, node, slow_hosts) for node in members]
     return checks
+
+
+def _warn_down(node: Node) -> Check:
+    seen = f"the member on {node.name} is already down, so its files were not verified"
+    return Check(
+        RESTART, WARN, seen, todo="if it does not return after the reboot: ovnswap status", hosts=(node.address,)
+    )
+
+
+def _list_findings(view: ClusterView, files: Files | None) -> list[Check]:
+    findings = list(diagnosis.findings(view, files))
+    if all(finding.id != "DRIFT" for finding in findings):  # A more specific finding can hide the drift.
+        findings += [check for check in plan_checks.check_drift(view) if check.verdict != OK]
+    return findings
 
 
 def _is_already_down(view: ClusterView, node: Node) -> bool:

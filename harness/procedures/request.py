@@ -25,7 +25,7 @@ from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedu
 from harness.procedures.readdress import plan_readdress
 from harness.procedures.recover import recover
 from harness.procedures.repair import plan_kick_only, repair
-from harness.procedures.restore import _BackupComparer, restore
+from harness.procedures.restore import BackupComparer, restore
 from harness.procedures.retire import plan_retirement
 from harness.procedures.steps import (
     RemoveChassis,
@@ -73,7 +73,7 @@ class PlanRequest:
     """Whether the request continues a recorded run. It is never stored."""
     offline: bool = field(default=False, repr=False)
     """Whether ``restore`` bootstraps from the backup even if the difference is small. It is never stored."""
-    compare_backup: _BackupComparer | None = field(default=None, repr=False, compare=False)
+    compare_backup: BackupComparer | None = field(default=None, repr=False, compare=False)
     """For ``restore``, the function that reads the difference from the running database. It is never stored."""
 
     @property

@@ -33,7 +33,7 @@ OTHER_WRITERS_NOTE = (
     "too (for Neutron: neutron-ovn-db-sync-util). kube-ovn-controller does not re-create their rows"
 )
 
-_BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
+BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
 """A function that compares a backup with the running database."""
 
 _TABLES_WITH_TUNNEL_KEYS = ("Logical_Switch", "Logical_Router", "Logical_Switch_Port", "Logical_Router_Port")
@@ -45,7 +45,7 @@ def restore(
     database: str = "",
     *,
     offline: bool = False,
-    compare: _BackupComparer | None = None,
+    compare: BackupComparer | None = None,
     inspect_files: FileInspector = lambda _node: None,
 ) -> Plan:
     """Return a plan that restores the backup in ``file``.
@@ -173,7 +173,7 @@ def _check_members(view: ClusterView) -> Iterator[Check]:
 
 
 def _find_difference(
-    view: ClusterView, backup: BackupFile, compare: _BackupComparer | None
+    view: ClusterView, backup: BackupFile, compare: BackupComparer | None
 ) -> tuple[RowDifference | None, list[str]]:
     """Return the difference, or None if it is unknown, and the notes that describe it."""
     unknown = "the running database was not read, so the difference is unknown. With --backend kube, the plan shows it"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
-from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster._running_releases import select_simulated_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
@@ -64,7 +64,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     Return :data:`UNKNOWN_DURATIONS` for a recovery, or a plan that failed its preflight checks. Also return it if the
     simulator cannot reproduce the cluster's state, for example after an interrupted run.
     """
-    spec = _matching_spec(plan, view)
+    spec = build_matching_spec(plan, view)
     if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
         return UNKNOWN_DURATIONS
     if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
@@ -134,7 +134,7 @@ def _has_no_pods(step: Step) -> bool:
     return isinstance(step, RestartOutdated) and step.workload in EXTRA_WORKLOADS
 
 
-def _matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
+def build_matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     """Build a lab specification with the members of ``view``, in NODE_IPS order, and the plan's target nodes.
 
     Return None if there are no members or too many to simulate.

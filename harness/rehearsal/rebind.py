@@ -55,8 +55,8 @@ def translate(plan: Plan, view: ClusterView, old: str, new: str) -> Plan:
     """Return ``plan`` for the cluster in ``view``, with its nodes mapped by :func:`match_nodes`."""
     names, addresses = match_nodes(plan, view, old, new)
     targets = [target and Target(names[target.node], addresses[target.address]) for target in (plan.old, plan.new)]
-    steps = tuple(_translate_step(step.as_dict(), names, addresses) for step in plan.steps)
-    exported = tuple(_translate_step(step.as_dict(), names, addresses) for step in plan.exported_steps or ())
+    steps = tuple(translate_step(step.as_dict(), names, addresses) for step in plan.steps)
+    exported = tuple(translate_step(step.as_dict(), names, addresses) for step in plan.exported_steps or ())
     exported_steps = exported if plan.exported_steps is not None else None
     return replace(plan, old=targets[0], new=targets[1], steps=steps, exported_steps=exported_steps)
 
@@ -81,7 +81,7 @@ def translate_to_backend(case: Case, backend: str) -> Case:
         replace(target, address=addresses[target.address]) if target is not None else None
         for target in (plan.old, plan.new)
     )
-    steps = tuple(_translate_step(step.as_dict(), {}, addresses) for step in plan.steps)
+    steps = tuple(translate_step(step.as_dict(), {}, addresses) for step in plan.steps)
     translated = replace(plan, old=old, new=new, steps=steps)
     request = (
         replace(case.wanted, saved=translated) if case.wanted.given is None else replace(case.wanted, given=translated)
@@ -100,7 +100,7 @@ def _addresses(plan: Plan) -> list[str]:
     return [item for item in items if isinstance(item, str) and host_of(item) == item and is_ip(item)]
 
 
-def _translate_step(data: Mapping[str, Any], names: Mapping[str, str], addresses: Mapping[str, str]) -> Step:
+def translate_step(data: Mapping[str, Any], names: Mapping[str, str], addresses: Mapping[str, str]) -> Step:
     def substitute(value: Any) -> Any:
         if isinstance(value, list):
             return [substitute(item) for item in value]

@@ -22,7 +22,7 @@ from harness.cluster.forecast import Standing
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
-from harness.executor import EventLog, LabExecutor, WaitTimeout, _find_method
+from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import Violation
 from harness.procedures import mutations
 from harness.procedures._resumable import list_unfinished_steps
@@ -516,7 +516,7 @@ class RehearsalRun:
         return FailureExplainer(self._oracle.observer, names_step_classes=is_python)
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
-        lab_events = _find_method(self._lab, EventLog.told)
+        lab_events = find_optional_method(self._lab, EventLog.told)
         return tuple(
             sorted(
                 [*self._timeline.events, *(lab_events() if lab_events is not None else ())], key=lambda event: event[0]

@@ -14,7 +14,7 @@ from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo
-from harness.executor import FileContents, LabExecutor, WaitTimeout, _find_method
+from harness.executor import FileContents, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
 from harness.invariants._damage import rate_damage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
@@ -137,9 +137,9 @@ class Oracle:
             forgiven=frozenset(_addresses(view, (*case.spec.down, *faulty_nodes(case.spec)))),
         )
         self.context.record_initial_state(view)
-        self.context.set_aside = _find_method(lab, FileContents.rows_aside)
+        self.context.set_aside = find_optional_method(lab, FileContents.rows_aside)
         self.context.last_copies = last_copies(lab, view)
-        self.context.copies = _find_method(lab, FileContents.copies)
+        self.context.copies = find_optional_method(lab, FileContents.copies)
         self.monitor = Monitor(CATALOGUE, self.context)
         self.observer = Observer(lab, self.monitor)
         self._last = self.reason = ""

@@ -11,9 +11,9 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.durations import format_clock, format_minutes
 from harness.rehearsal.single_run import RunSummary
 from harness.report.page import Table
-from harness.report.page.document import _Section
-from harness.report.plan_markdown import _rollback_lines, _workload_impact_lines
-from harness.report.plan_text import _format_ranges, format_tolerance
+from harness.report.page.document import PageSection
+from harness.report.plan_markdown import format_rollback, format_workload_impact
+from harness.report.plan_text import format_ranges, format_tolerance
 from harness.report.rehearsal_plan import step_rows
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -26,7 +26,7 @@ _LEGEND = (
 )
 
 
-def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> _Section:
+def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> PageSection:
     """Return the section that lists the steps. ``view`` shows the lab, and ``baseline`` is the fault-free run."""
     seconds = _measure_steps(baseline)
     summary = f"The plan has {count_noun(len(plan.steps), 'step')}."
@@ -47,8 +47,8 @@ def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, base
     # Other procedures may restart the clients in ways whose impact has not been measured.
     if plan.procedure == ProcedureName.GUARDED:
         # The lab may have fewer nodes than the real cluster, so do not give their number.
-        points += _workload_impact_lines(plan, view, counts_nodes=False)
-    return _Section("Plan", points=tuple(map(clean, points)), tables=(table,))
+        points += format_workload_impact(plan, view, counts_nodes=False)
+    return PageSection("Plan", points=tuple(map(clean, points)), tables=(table,))
 
 
 def _measure_steps(baseline: Recording | None) -> dict[int, float]:
@@ -62,19 +62,19 @@ def _measure_steps(baseline: Recording | None) -> dict[int, float]:
     }
 
 
-def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> _Section:
+def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
     """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
     steps = enumerate(zip(compute_safe_points(plan.steps), plan.forecast(view), strict=True), start=1)
     unsafe = [number for number, (is_safe, forecast) in steps if not is_safe or min(forecast.after.values()) < 0]
-    exceptions = f" except {_format_ranges(unsafe)}" if unsafe else ""
+    exceptions = f" except {format_ranges(unsafe)}" if unsafe else ""
     stop = f"The change can be stopped after any step{exceptions}."
     if fault_free.has_failed:
         stop = "The plan fails even without faults, so stopping it may not be safe. A rollback requires quorum."
-    points = [stop, *_rollback_lines(plan)]
+    points = [stop, *format_rollback(plan)]
     if not any(isinstance(step, Backup) for step in plan.steps):
         points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
     points += [
         "`ovnswap abort` and `ovnswap resume` require a run that was started with `ovnswap apply`.",
         "The rehearsal did not test the rollback.",
     ]
-    return _Section("Rollback", points=tuple(map(clean, points)))
+    return PageSection("Rollback", points=tuple(map(clean, points)))

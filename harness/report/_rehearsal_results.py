@@ -8,7 +8,7 @@ from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary, Verdict
 from harness.rehearsal.statistics import WorstValue
 from harness.report.page import Table
-from harness.report.page.document import _Section
+from harness.report.page.document import PageSection
 from harness.report.rehearsal_text import (
     METRIC_NAMES,
     VERDICT_NAMES,
@@ -40,7 +40,7 @@ _ROLE_NAMES = {
 }
 
 
-def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> _Section:
+def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageSection:
     """Return the section that compares the fault-free run with the worst cases, and counts the runs by outcome."""
     tally = rehearsal.tally
     baseline = {"stall": max(fault_free.stalls), "tolerance 0": fault_free.at_zero, "no quorum": fault_free.without}
@@ -64,7 +64,7 @@ def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> _Sect
     if tally.exempt_runs:
         note += f" The worst cases leave out {count_noun(tally.exempt_runs, 'exempt run')}."
     tables = Table("Effect on the databases", headings, rows, note=note), _runs_table(rehearsal)
-    return _Section("Results", points=(_describe_fault_free_run(fault_free),), tables=tables)
+    return PageSection("Results", points=(_describe_fault_free_run(fault_free),), tables=tables)
 
 
 def _describe_fault_free_run(run: RunSummary) -> str:
@@ -110,7 +110,7 @@ def _runs_table(rehearsal: Rehearsal) -> Table:
     return Table("Runs with faults", ("outcome", "runs", "meaning"), tuple(rows), failed)
 
 
-def build_faults_section(rehearsal: Rehearsal) -> _Section:
+def build_faults_section(rehearsal: Rehearsal) -> PageSection:
     """Return the section that explains each fault type, gives its outcomes, and shows how to repeat the rehearsal."""
     case = rehearsal.case
     facts = (
@@ -120,7 +120,7 @@ def build_faults_section(rehearsal: Rehearsal) -> _Section:
     )
     table = _faults_table(rehearsal)
     command = rehearsal.options.command_line or replay_command(case, rehearsal.options)
-    return _Section("Test details", facts=facts, tables=(table,) if table.rows else (), replay=command)
+    return PageSection("Test details", facts=facts, tables=(table,) if table.rows else (), replay=command)
 
 
 def _faults_table(rehearsal: Rehearsal) -> Table:

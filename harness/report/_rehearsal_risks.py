@@ -11,8 +11,8 @@ from harness.rehearsal.single_run import Verdict
 from harness.report._exposure_text import exposure_facts
 from harness.report._rehearsal_results import describe_fault
 from harness.report.page import Table
-from harness.report.page.document import _Section
-from harness.report.rehearsal_text import _describe_gaps, describe_coverage
+from harness.report.page.document import PageSection
+from harness.report.rehearsal_text import describe_coverage, describe_gaps
 from harness.report.text import describe_checks
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
@@ -21,12 +21,12 @@ from harness.util.quoting import clean
 _EXPOSURE_LABELS = {"cost": "cost of a failure", "members": "how to avoid the exposure"}
 
 
-def build_risks_section(rehearsal: Rehearsal, plan: Plan) -> _Section:
+def build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
     """Return the section with the exposure, the faults that do damage, and the limits of the rehearsal."""
     risks = (*_measured_risks(rehearsal), *_plan_risks(plan), *_untested_risks(rehearsal))
     table = Table("", ("risk", "description"), tuple((label, clean(text)) for label, text in risks))
     exempt = _exempt_runs_table(rehearsal)
-    return _Section("Remaining risks", tables=(table, exempt) if exempt.rows else (table,))
+    return PageSection("Remaining risks", tables=(table, exempt) if exempt.rows else (table,))
 
 
 def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
@@ -53,7 +53,7 @@ def _plan_risks(plan: Plan) -> Iterator[tuple[str, str]]:
 
 
 def _untested_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
-    if gaps := _describe_gaps(rehearsal):
+    if gaps := describe_gaps(rehearsal):
         coverage = describe_coverage(rehearsal.tally, rehearsal.cells)
         yield "incomplete coverage", f"{gaps[0].upper()}{gaps[1:]}. The runs covered {coverage}."
     elif rehearsal.stopped:

@@ -150,7 +150,7 @@ def change_request_sections(
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
     return {
         "Impact": [*_impact_lines(plan, rows, view, stalls)],
-        "Rollback": _rollback_lines(plan),
+        "Rollback": format_rollback(plan),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
             f"Run `ovnswap check {arguments}` just before the change. It repeats the checks and reports GO or NO-GO.",
@@ -165,7 +165,7 @@ def change_request_sections(
     }
 
 
-def _rollback_lines(plan: Plan) -> list[str]:
+def format_rollback(plan: Plan) -> list[str]:
     """Return the lines that explain how to undo the plan, and which step cannot be undone."""
     rollback = ["This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."]
     if can_roll_back(plan.verb, plan.target.node):
@@ -189,10 +189,10 @@ def _impact_lines(
         yield f"The change takes about {format_minutes(times.total)}. {pause}"
     if rows:
         yield f"Server failures tolerated in the worst case: {format_lowest_tolerance(rows)}"
-    yield from _workload_impact_lines(plan, view)
+    yield from format_workload_impact(plan, view)
 
 
-def _workload_impact_lines(plan: Plan, view: ClusterView, *, counts_nodes: bool = True) -> Iterator[str]:
+def format_workload_impact(plan: Plan, view: ClusterView, *, counts_nodes: bool = True) -> Iterator[str]:
     """Yield the lines that describe the plan's impact on workloads.
 
     Kube-OVN's maintainers measured the packet loss during an ovs-ovn restart: one second from outside the cluster

@@ -110,10 +110,10 @@ def summary_lines(
         worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
         takes = format_clock(sum(durations.seconds[first : last + 1])) if last < len(durations.seconds) else "-"
         tolerates = format_tolerance(replace(rows[last], during=worst))
-        cells.append((_format_ranges(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
+        cells.append((format_ranges(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
     unsafe = [number for number, safe in enumerate(compute_safe_points(steps), start=1) if not safe]
     lines += _labeled_lines(
-        "stop", f"safe to stop after any step{f' except {_format_ranges(unsafe)}' if unsafe else ''}"
+        "stop", f"safe to stop after any step{f' except {format_ranges(unsafe)}' if unsafe else ''}"
     )
     head, *table = align_columns((PHASE_HEADINGS, *cells))
     lines += [
@@ -124,7 +124,7 @@ def summary_lines(
     return [*lines, StyledLine(PHASES_LEGEND), StyledLine(SUMMARY_FOOTER), StyledLine(f"digest:  {plan.digest}")]
 
 
-def _format_ranges(numbers: Iterable[int]) -> str:
+def format_ranges(numbers: Iterable[int]) -> str:
     """Format ascending numbers as ranges, for example ``4-8, 13``."""
     runs = ([n for _, n in run] for _, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]))
     return ", ".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)

@@ -161,7 +161,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     """
     tally = rehearsal.tally
     lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
-    if passed and (gaps := _describe_gaps(rehearsal)):
+    if passed and (gaps := describe_gaps(rehearsal)):
         lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
@@ -216,7 +216,7 @@ def _metric_lines(rehearsal: Rehearsal, *, details: bool) -> Iterator[str]:
         yield "failures: " + ", ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items()))
 
 
-def _describe_gaps(rehearsal: Rehearsal) -> str:
+def describe_gaps(rehearsal: Rehearsal) -> str:
     """Describe the gaps in a rehearsal's coverage, or return "" if there are none.
 
     A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
@@ -328,7 +328,7 @@ def verdict_line(rehearsal: Rehearsal) -> str:
     tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
     if coverage_extent(len(tally.tried), rehearsal.cells, rehearsal.stopped) == FIRST_ROUND:
         tried = f"first round complete ({tried})"
-    if _describe_gaps(rehearsal) and not tally.failed_runs:
+    if describe_gaps(rehearsal) and not tally.failed_runs:
         tried = f"incomplete: {tried}"
     parts = [f"{head} {tried}, {tally.failed_runs or 'none'} failed"]
     if tally.exempt_runs:

@@ -18,8 +18,8 @@ from harness.executor import (
     NodeCommands,
     Reply,
     Timing,
-    _check_file,
     check_conversion,
+    check_member_file,
     previous_log,
 )
 
@@ -111,7 +111,7 @@ class ExecutorWrapper:
         return previous_log(self.inner, pod, lines)
 
     def file_damage(self, database: Database, node: str) -> str | None:
-        return _check_file(self.inner, database, node)
+        return check_member_file(self.inner, database, node)
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
         return check_conversion(self.inner, database, node, source)

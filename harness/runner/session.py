@@ -20,7 +20,7 @@ from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused, StepFailed
-from harness.executor import Capability, FileContents, LabExecutor, Reply, _find_method
+from harness.executor import Capability, FileContents, LabExecutor, Reply, find_optional_method
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
 from harness.invariants.actions import MUTATING_METHODS, OPERATOR
 from harness.invariants.procedure import WorstMargin
@@ -350,9 +350,9 @@ class MonitoredExecutor(ObservedExecutor):
         world = self.monitor.context
         self.before = view
         world.record_initial_state(view)
-        world.set_aside = _find_method(self.inner, FileContents.rows_aside)
+        world.set_aside = find_optional_method(self.inner, FileContents.rows_aside)
         world.last_copies = last_copies(self.inner, view)
-        world.copies = _find_method(self.inner, FileContents.copies)
+        world.copies = find_optional_method(self.inner, FileContents.copies)
 
     def view(self) -> ClusterView:
         """Poll the cluster, and pass the view to the monitor and the recorder."""

@@ -19,6 +19,7 @@ from pathlib import Path
 from tests.support.paths import RELEASED_DIR, ROOT
 from tests.support.releases import PLAN_ARGUMENTS, SAVED
 
+PACKAGES = ("harness", "fake_raft", "fake_kube")
 SAVE_PLANS = """
 import json, sys
 from pathlib import Path
@@ -37,6 +38,17 @@ remove = [*plans["remove"].split(), "--backend", "sim"]
 CliRunner().invoke(cli, ["plan", *remove, "-o", "md", "-f", "plan.md"])
 CliRunner().invoke(cli, ["plan", *remove, "-o", "sh", "-f", "plan.sh"])
 CliRunner().invoke(cli, ["apply", *remove, "--journal", "journal.jsonl"])
+"""
+LIST_OPTIONS = """
+import json, click
+from harness.cli import cli
+def walk(command, path):
+    yield path, sorted(name for item in command.params for name in (*item.opts, *item.secondary_opts) if name[0] == "-")
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            yield from walk(command.get_command(context, name), f"{path} {name}".strip())
+print(json.dumps(dict(walk(cli, ""))))
 """
 STRING_MAP = {"type": {"key": "string", "value": "string", "min": 0, "max": "unlimited"}}
 TABLES = ("NB_Global", "Logical_Switch", "Logical_Switch_Port", "Logical_Router", "ACL", "Address_Set", "Load_Balancer")
@@ -74,11 +86,39 @@ def find_imports(code: Path) -> list[str]:
     )
 
 
+def list_names(path: Path) -> list[str]:
+    """Return the public names that a module defines or lists in ``__all__``, except for type variables."""
+    names = set()
+    for node in ast.parse(path.read_text(encoding="utf-8")).body:
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            names.add(node.name)
+        elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value and "TypeVar(" not in ast.unparse(node.value):
+            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+            assigned = {item.id for target in targets for item in ast.walk(target) if isinstance(item, ast.Name)}
+            listed = ast.walk(node.value) if "__all__" in assigned else ()
+            names |= assigned | {item.value for item in listed if isinstance(item, ast.Constant)}
+    return sorted(name for name in names if not name.startswith("_"))
+
+
+def record_names(code: Path, target: Path) -> None:
+    """Write the importable names of the public modules in the checkout ``code``, and the options of its commands."""
+    lines = []
+    for path in sorted(path for package in PACKAGES for path in (code / package).rglob("*.py")):
+        parts = [part for part in path.relative_to(code).with_suffix("").parts if part != "__init__"]
+        if (path.parent / "__init__.py").exists() and not any(part.startswith("_") for part in parts):
+            lines.append(f"{'.'.join(parts)}: {' '.join(list_names(path))}".strip() + "\n")
+    (target / "modules.txt").write_text("".join(lines), encoding="utf-8")
+    listed = subprocess.run([sys.executable, "-c", LIST_OPTIONS], cwd=code, capture_output=True, check=True).stdout
+    options = (f"{command}: {' '.join(names)}\n" for command, names in json.loads(listed).items())
+    (target / "options.txt").write_text("".join(options), encoding="utf-8")
+
+
 def record(commit: str, scratch: Path) -> None:
     target = RELEASED_DIR / commit
     target.mkdir()
     subprocess.run(["tar", "-x", "-C", scratch], input=git("archive", commit), check=True)
     (target / "imports.txt").write_text("".join(find_imports(scratch)), encoding="utf-8")
+    record_names(scratch, target)
 
     paths = [path for path in ("conftest.py", "scenarios", "ci/sampling.py") if (scratch / path).exists()]
     (target / "scenarios.tar.gz").write_bytes(gzip.compress(git("archive", commit, *paths), mtime=0))

@@ -37,6 +37,7 @@ PLANS = {
     "c1bc667d": {"remove-and-mend": f"remove {OLD_NODE} --mend --members 5 --begin kicked@{OLD_NODE}"},
     "10adf100": {},
     "ea76eb52": {},
+    "8a8cce71": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)

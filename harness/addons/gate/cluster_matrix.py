@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import DATABASES, ClusterView, Versions
-from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput

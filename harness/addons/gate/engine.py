@@ -146,7 +146,7 @@ def _gate_plan(
         run_baseline = make_baseline_runner(baseline)
         add_baseline_runs(result, runs.counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
     counted = []
-    for failure in _name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
+    for failure in name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)
         counted.append(add_step_locations(subject, replace(explained, line=_find_cause_line(subject, explained))))
     counted[: settings.max_real_replays] = [
@@ -194,7 +194,7 @@ def _explain_long_stall(subject: Subject, runs: Sequence[StageRun]) -> Explanati
     return _rename_nodes(subject, add_step_locations(subject, stall), record=False).shortest_run.explanation
 
 
-def _name_ovs_bugs(
+def name_ovs_bugs(
     failures: Sequence[FailureMode], run: Callable[[Case], RunSummary], should_stop: Callable[[], bool]
 ) -> list[FailureMode]:
     """Return ``failures``, and add the known OVS bug that causes it to each failure that reports show in full."""

@@ -36,7 +36,7 @@ from harness.addons.gate.engine import (
     GateSettings,
     StageRun,
     StageRunner,
-    _name_ovs_bugs,
+    name_ovs_bugs,
     replay_on_real_servers,
 )
 from harness.addons.gate.result import FAILED, FailureMode, GateResult
@@ -49,7 +49,7 @@ from harness.addons.gate.script_campaign import (
     lint_script_run,
 )
 from harness.addons.gate.stages import (
-    _OLD_FILES_INDEX,
+    OLD_FILES_INDEX,
     SEEDS_PER_CLUSTER,
     GateStage,
     StageCase,
@@ -99,7 +99,7 @@ def gate_program(
     first_case = fault_free[0].case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
-    fault_free[_OLD_FILES_INDEX:_OLD_FILES_INDEX] = _generate_old_files_cases(subject, runner.first, fault_free[0])
+    fault_free[OLD_FILES_INDEX:OLD_FILES_INDEX] = _generate_old_files_cases(subject, runner.first, fault_free[0])
     run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
     faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
@@ -359,7 +359,7 @@ class _ScriptRunner:
             findings=tuple(dict.fromkeys(filter(None, waits))),
             exposures=find_exposures(runs.all_runs, lambda case: measure_script_exposure(self._results[case])),
             failures=tuple(
-                map(self._with_cause, _name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
+                map(self._with_cause, name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
             ),
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"

@@ -39,7 +39,7 @@ Task priorities change ``PCT_DEPTH - 1`` times in such a run.
 """
 SEEDS_PER_CLUSTER = 40
 """The number of runs with random delays and event ordering for each cluster."""
-_OLD_FILES_INDEX = 2
+OLD_FILES_INDEX = 2
 """The position of the cluster whose new node has old files. It is early, so that a small budget reaches it."""
 _CASES_PER_TURN = 8
 """The number of single faults that each cluster gets in turn. They share the simulation up to their faults."""
@@ -288,5 +288,5 @@ def select_applicable_clusters(
             todo="check the procedure with ovnswap lint",
         )
     with_old_files, refused = partition_clusters(subject, old_files_variants(subject.verb, applicable, subject.node))
-    applicable[_OLD_FILES_INDEX:_OLD_FILES_INDEX] = with_old_files
+    applicable[OLD_FILES_INDEX:OLD_FILES_INDEX] = with_old_files
     return applicable, [*skipped, *refused]

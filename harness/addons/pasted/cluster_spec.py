@@ -23,10 +23,9 @@ from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
-from harness.cluster._bundled_ovs import ovs_patch_release
 from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.addresses import host_of, is_ip
-from harness.cluster.kube_ovn_releases import ovs_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release, ovs_release
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (

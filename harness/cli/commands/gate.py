@@ -79,7 +79,7 @@ from harness.cli.output import (
     write_atomically,
 )
 from harness.cluster import Versions
-from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file

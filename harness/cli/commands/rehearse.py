@@ -19,7 +19,7 @@ from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
-from harness.cli.inputs.lab_spec import _build_lab, build_lab_spec
+from harness.cli.inputs.lab_spec import build_lab_from_source, build_lab_spec
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
@@ -272,7 +272,7 @@ def _rehearse(
     if source.backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
         with block_signals():
             executors.import_backend(source.backend)
-    lab = _build_lab(context, source)
+    lab = build_lab_from_source(context, source)
     spec, is_inferred = adapt_lab_to_request(change, lab.spec), None
     if runbook is not None:
         from harness.cli.inputs.runbooks import select_procedure_and_lab

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.output import print_message
-from harness.cluster._bundled_ovs import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.spec import TODAY
 
 

@@ -25,10 +25,10 @@ def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_de
 
     Raise :class:`BadInput` for invalid files and for options that have no effect.
     """
-    return _build_lab(context, source, is_input_described=is_input_described).spec
+    return build_lab_from_source(context, source, is_input_described=is_input_described).spec
 
 
-def _build_lab(
+def build_lab_from_source(
     context: click.Context, source: ClusterSource, *, is_input_described: bool = False
 ) -> cluster_spec.LabFromFiles:
     """Implement :func:`build_lab_spec`, and also return the assumptions and the collection time of the input files."""

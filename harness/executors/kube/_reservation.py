@@ -15,7 +15,7 @@ from harness.errors import StepFailed
 from harness.executors.backend import Object
 from harness.executors.kube import lease
 from harness.executors.kube.api import ApiServerClient
-from harness.executors.kube.lease import _STOPPING, _annotations, _parse_holder, _read_boot_id
+from harness.executors.kube.lease import STOPPING_ANNOTATION, parse_holder, read_annotations, read_boot_id
 
 _GRANTED = "granted"
 """The annotation that shows that a caller has received permission to stop the nodes."""
@@ -33,7 +33,7 @@ class StopReservation(lease.LeaseLock):
         super().__init__(api, namespace, reservation_id(nodes))
         self.seconds = self._requested_seconds = seconds
         """The time for which the reservation was valid when it was last written."""
-        self._boot_ids = {node: _read_boot_id(api, node) or "" for node in nodes}
+        self._boot_ids = {node: read_boot_id(api, node) or "" for node in nodes}
         self._is_granted = False
 
     def grant(self) -> None:
@@ -53,13 +53,13 @@ class StopReservation(lease.LeaseLock):
 
     def _choose_duration(self, item: Object | None) -> int:
         """Never shorten a reservation, because its first caller may still rely on it."""
-        holder = _parse_holder(item, self._api)
+        holder = parse_holder(item, self._api)
         remaining = holder.ttl - holder.seconds_since_renewal if holder is not None and self._can_share(holder) else 0
         self.seconds = max(self._requested_seconds, math.ceil(remaining))
         return self.seconds
 
     def _describe_holder(self, item: Object | None) -> Mapping[str, str]:
-        notes = {**super()._describe_holder(item), _STOPPING: json.dumps(self._boot_ids)}
+        notes = {**super()._describe_holder(item), STOPPING_ANNOTATION: json.dumps(self._boot_ids)}
         del notes["pid"]  # Other runs would take over the lock of a local process that has exited.
         if self._is_granted or self._was_granted(item):
             notes[_GRANTED] = "true"
@@ -70,5 +70,7 @@ class StopReservation(lease.LeaseLock):
         return not self._was_granted(item)
 
     def _was_granted(self, item: Object | None) -> bool:
-        holder = _parse_holder(item, self._api)
-        return item is not None and holder is not None and self._can_share(holder) and _GRANTED in _annotations(item)
+        holder = parse_holder(item, self._api)
+        return (
+            item is not None and holder is not None and self._can_share(holder) and _GRANTED in read_annotations(item)
+        )

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Database
-from harness.cluster.file_check import _NO_RECORDS, MAX_CHECK_ATTEMPTS, reports_damage, with_file_damage
+from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage, with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
@@ -33,7 +33,7 @@ def check_file(name: str, run: Callable[[], ExecResult]) -> FileProblem | None:
     for _ in range(MAX_CHECK_ATTEMPTS):
         result = run()
         error = " ".join(result.stderr.decode(errors="replace").split())[-300:].removeprefix("ovsdb-tool: ")
-        if result.ok or (result.code == 1 and _NO_RECORDS in error):
+        if result.ok or (result.code == 1 and NO_RECORDS_MESSAGE in error):
             return None
         if result.code != 1 or not reports_damage(error):
             return FileProblem(name, FileState.UNREAD, error or result.text)

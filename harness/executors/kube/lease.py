@@ -41,7 +41,7 @@ RENEW_INTERVAL = 15.0
 _ANNOTATION_PREFIX = "ovnswap/"
 _RUNS_ANNOTATION = run_record.ANNOTATION
 _STOP_ANNOTATION = _ANNOTATION_PREFIX + "stop"
-_STOPPING = "stopping"
+STOPPING_ANNOTATION = "stopping"
 """The annotation of a reservation. It maps each node that may stop to its boot ID, as JSON."""
 
 
@@ -110,7 +110,7 @@ def read(api: ApiServerClient, namespace: str) -> LeaseHolder | None:
 def read_holder_and_runs(api: ApiServerClient, namespace: str) -> tuple[LeaseHolder | None, tuple[RunRecord, ...]]:
     """Return the holder, as :func:`read` does, and the cluster's recent runs from oldest to newest."""
     item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
-    return _parse_holder(item, api), _parse_runs(item)
+    return parse_holder(item, api), _parse_runs(item)
 
 
 def request_stop(api: ApiServerClient, namespace: str, run_id: str, who: str) -> None:
@@ -151,7 +151,7 @@ def _require_holder(
     api: ApiServerClient, namespace: str, run_id: str, *, include_ended: bool = False
 ) -> tuple[Object, LeaseHolder]:
     item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
-    holder = _parse_holder(item, api, include_ended=include_ended)
+    holder = parse_holder(item, api, include_ended=include_ended)
     if item is None or holder is None:
         raise BadInput("no run holds the lock", todo="ovnswap lock show")
     if holder.run_id != run_id:
@@ -214,7 +214,7 @@ class LeaseLock:
         previous, sent = None, False
         for attempts_left in reversed(range(5)):
             item = self._api.find("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
-            holder = _parse_holder(item, self._api)
+            holder = parse_holder(item, self._api)
             # If this run is the holder, an earlier attempt succeeded but its response was lost.
             is_own_lease = holder is not None and ((sent and holder.run_id == self.run_id) or self._can_share(holder))
             previous = previous if is_own_lease else holder
@@ -316,12 +316,12 @@ class LeaseLock:
                 return
             try:
                 item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
-                if (holder := _parse_holder(item, self._api)) is None or holder.run_id != self.run_id:
+                if (holder := parse_holder(item, self._api)) is None or holder.run_id != self.run_id:
                     self._loss_reason = (
                         f"it is now held by {holder.describe()}" if holder is not None else "it was released"
                     )
                     return
-                self.stop_requested_by = self.stop_requested_by or _annotations(item).get("stop", "")
+                self.stop_requested_by = self.stop_requested_by or read_annotations(item).get("stop", "")
                 self._write(item)
             except ApiRequestError as failure:
                 if failure.status == 404:
@@ -355,7 +355,7 @@ class LeaseLock:
             if failure.status == 0:
                 raise
             return False
-        if (holder := _parse_holder(item, self._api)) is not None:
+        if (holder := parse_holder(item, self._api)) is not None:
             return holder.run_id != self.run_id
         return not {record.run_id for record in _parse_runs(item)} <= {record.run_id for record in self.runs}
 
@@ -365,7 +365,7 @@ class LeaseLock:
         self._wake.set()
         with self._renew_lock, suppress(ApiRequestError):
             item = self._api.request("leases", "read_namespaced_lease", LEASE_NAME, self._namespace)
-            holder = _parse_holder(item, self._api)
+            holder = parse_holder(item, self._api)
             if holder is not None and holder.run_id == self.run_id and self._should_clear(item):
                 _clear_holder(self._api, self._namespace, item)
 
@@ -391,7 +391,7 @@ def _clear_holder(api: ApiServerClient, namespace: str, item: Object) -> None:
 
     Deleting the Lease would require another permission, and would lose the transition count and the run history.
     """
-    runs = _annotations(item).get("runs")
+    runs = read_annotations(item).get("runs")
     _write_lease(
         api, namespace, item, {_RUNS_ANNOTATION: runs} if runs else {}, {"leaseTransitions": _lease_transitions(item)}
     )
@@ -401,12 +401,12 @@ def _lease_transitions(item: Object | None) -> int:
     return ((item or {}).get("spec") or {}).get("leaseTransitions") or 0
 
 
-def _parse_holder(item: Object | None, api: ApiServerClient, *, include_ended: bool = False) -> LeaseHolder | None:
+def parse_holder(item: Object | None, api: ApiServerClient, *, include_ended: bool = False) -> LeaseHolder | None:
     if item is None or not (spec := item.get("spec") or {}).get("holderIdentity"):
         return None
-    annotations = _annotations(item)
+    annotations = read_annotations(item)
     renewed = parse_timestamp(spec.get("renewTime")) or 0.0
-    pid, boot_ids = annotations.get("pid", "0"), _parse_boot_ids(annotations.get(_STOPPING, ""))
+    pid, boot_ids = annotations.get("pid", "0"), _parse_boot_ids(annotations.get(STOPPING_ANNOTATION, ""))
     holder = LeaseHolder(
         run_id=annotations.get("run-id", spec["holderIdentity"]),
         user=annotations.get("who", spec["holderIdentity"]),
@@ -433,7 +433,7 @@ def _parse_boot_ids(text: str) -> dict[str, str]:
     return {}
 
 
-def _read_boot_id(api: ApiServerClient, node: str) -> str | None:
+def read_boot_id(api: ApiServerClient, node: str) -> str | None:
     """Return the boot ID that the node's kubelet reports, "" if it reports none, or None if the Node is deleted."""
     item = api.find("core", "read_node", node)
     return None if item is None else str(item.get("status", {}).get("nodeInfo", {}).get("bootID", ""))
@@ -441,16 +441,16 @@ def _read_boot_id(api: ApiServerClient, node: str) -> str | None:
 
 def _has_rebooted(api: ApiServerClient, node: str, boot_id: str) -> bool:
     """Check whether the node has booted since it reported ``boot_id``. A deleted Node may still be running."""
-    return _read_boot_id(api, node) not in (boot_id, "", None)
+    return read_boot_id(api, node) not in (boot_id, "", None)
 
 
-def _annotations(item: Object) -> dict[str, str]:
+def read_annotations(item: Object) -> dict[str, str]:
     """Return the Lease's annotations, with the ``ovnswap/`` prefix removed from the keys."""
     return {k.removeprefix(_ANNOTATION_PREFIX): v for k, v in (item["metadata"].get("annotations") or {}).items()}
 
 
 def _parse_runs(item: Object | None) -> tuple[RunRecord, ...]:
-    return run_record.load(_annotations(item).get("runs", "")) if item is not None else ()
+    return run_record.load(read_annotations(item).get("runs", "")) if item is not None else ()
 
 
 def _monotonic_time() -> float:

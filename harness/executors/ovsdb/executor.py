@@ -27,7 +27,7 @@ from harness.cluster._restore_scripts import STAGE, TRANSACT
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
-from harness.cluster.file_check import _NO_RECORDS, MAX_CHECK_ATTEMPTS, reports_damage
+from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
@@ -509,7 +509,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         path = self.machines.require_machine(node).database_path(database)
         for _ in range(MAX_CHECK_ATTEMPTS):
             reply = self._run("ovsdb-tool", "check-cluster", str(path))
-            if reply.ok or _NO_RECORDS in reply.text:
+            if reply.ok or NO_RECORDS_MESSAGE in reply.text:
                 return ""
             if not reports_damage(reply.text):
                 return None

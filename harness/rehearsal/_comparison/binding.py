@@ -13,7 +13,7 @@ from harness.errors import OvnswapError
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
-from harness.rehearsal.rebind import _translate_step
+from harness.rehearsal.rebind import translate_step
 
 
 def list_required_nodes(case: Case) -> list[str]:
@@ -87,7 +87,7 @@ def _translate_plan(plan: Plan | None, names: Mapping[str, str], addresses: Mapp
     if plan is None:
         return None
     old, new = (target and Target(names[target.node], addresses[target.address]) for target in (plan.old, plan.new))
-    steps = tuple(_translate_step(step.as_dict(), names, addresses) for step in plan.steps)
+    steps = tuple(translate_step(step.as_dict(), names, addresses) for step in plan.steps)
     return replace(plan, old=old, new=new, steps=steps)
 
 

@@ -15,7 +15,7 @@ from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.executor import InitialFaults, LabExecutor, WaitTimeout, _find_method
+from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
 from harness.rehearsal._old_files import OLD_FILES, add_stopped_member
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 
@@ -135,7 +135,7 @@ def _kick(lab: LabExecutor, node: str) -> None:
 
 
 def _readdress(lab: LabExecutor, node: str) -> None:
-    readdress = _find_method(lab, InitialFaults.readdress)
+    readdress = find_optional_method(lab, InitialFaults.readdress)
     if readdress is None:
         raise BadInput(
             f"--initial-fault new-address@{node}: not supported by {lab.name}", todo="use --backend sim or ovsdb"
@@ -146,7 +146,7 @@ def _readdress(lab: LabExecutor, node: str) -> None:
 
 def _retry_write(lab: LabExecutor, node: str) -> None:
     option = f"--initial-fault retried-write@{node}"
-    retry_write = _find_method(lab, InitialFaults.retry_write)
+    retry_write = find_optional_method(lab, InitialFaults.retry_write)
     if retry_write is None:
         raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim")
     view = lab.view()

@@ -87,7 +87,7 @@ class ReportRun:
 
 
 @dataclass(frozen=True, slots=True)
-class _Section:
+class PageSection:
     """A part of a report with its own heading. ``points`` are shown as a list, and ``replay`` is a command."""
 
     title: str
@@ -117,7 +117,7 @@ class Page:
     notes: tuple[str, ...] = ()
     texts: tuple[tuple[str, str], ...] = ()
     backend: str = ""
-    sections: tuple[_Section, ...] = ()
+    sections: tuple[PageSection, ...] = ()
 
     @property
     def lab_label(self) -> str:

@@ -6,15 +6,14 @@ import pytest
 
 from fake_kube.profile import kube_ovn_profile
 from fake_raft import by_version
-from harness.cluster._bundled_ovs import ovs_patch_release
-from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips, ovs_release, plugin_waits
+from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips, ovs_patch_release, ovs_release, plugin_waits
 
 RELEASES = ("v1.10.6", "v1.11.17", "v1.12.28", "v1.13.15", "v1.14.41", "v1.15.17", "v1.15.18", "v1.16.2", "v1.16.3")
 
 
 @pytest.mark.parametrize(
     ("release", "ovs"),
-    [("v1.11.17", "2.17"), ("v1.12.0", "3.1"), ("v1.14.41", "3.3"), ("v1.15.0", "3.5"), ("v1.17.0", "3.5")],
+    [("v1.11.17", "2.17"), ("v1.12.0", "3.1"), ("v1.14.41", "3.3"), ("v1.15.0", "3.5")],
 )
 def test_ovs_release_returns_bundled_version(release: str, ovs: str) -> None:
     assert ovs_release(release) == ovs

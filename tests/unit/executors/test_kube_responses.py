@@ -553,8 +553,8 @@ ELSEWHERE = {"metadata": {"annotations": {"ovnswap/run-id": "theirs", "ovnswap/h
 
 
 def test_parse_holder_uses_defaults_for_lease_written_by_other_program(api):
-    assert lease._parse_holder({"metadata": {}}, api) is None
-    holder = lease._parse_holder({"metadata": {}, "spec": {"holderIdentity": "x"}}, api)
+    assert lease.parse_holder({"metadata": {}}, api) is None
+    holder = lease.parse_holder({"metadata": {}, "spec": {"holderIdentity": "x"}}, api)
     assert holder == lease.LeaseHolder("x", "x", "an unknown host", 0, "", "1970-01-01T00:00:00Z", 0.0, lease.TTL)
     assert [replace(holder, seconds_since_renewal=age).is_valid for age in (-60, -59, 59, 60)] == [
         False,
@@ -567,7 +567,7 @@ def test_parse_holder_uses_defaults_for_lease_written_by_other_program(api):
         "metadata": {"annotations": {"ovnswap/pid": "?"}},
         "spec": {"holderIdentity": "x", "leaseDurationSeconds": 9},
     }
-    assert lease._parse_holder(odd, api) == replace(holder, ttl=9)
+    assert lease.parse_holder(odd, api) == replace(holder, ttl=9)
 
 
 @pytest.mark.parametrize(

@@ -100,6 +100,22 @@ def nothing_below_prints(module: str, tree: ast.Module) -> Iterator[tuple[int, s
             yield node.lineno, f"uses {dotted(node)}"
 
 
+def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
+    """A name that starts with an underscore is used only in its own module. Private modules may be imported."""
+    imported = {
+        alias.asname or alias.name: f"{node.module}.{alias.name}"
+        for node in nodes(tree)
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
+    attributes = (node for node in nodes(tree) if isinstance(node, ast.Attribute) and dotted(node.value) in imported)
+    accessed = ((node.lineno, f"{imported[dotted(node.value)]}.{node.attr}") for node in attributes)
+    for line, name in (*imports(module, tree), *accessed):
+        owner, _, last = name.rpartition(".")
+        if owner in trees() and name not in trees() and last.startswith("_") and not last.startswith("__"):
+            yield line, f"uses {name}"
+
+
 # -- Determinism rules --
 
 
@@ -182,6 +198,7 @@ RULES: tuple[Rule, ...] = (
     fakes_are_alone,
     content_knows_no_executor,
     nothing_below_prints,
+    private_names_stay_private,
     one_source_of_chance,
     fakes_are_pure,
     fakes_keep_order,
@@ -282,6 +299,8 @@ VIOLATIONS = [
     (content_knows_no_executor, "harness.invariants.one_leader", "from harness.executors.ovsdb import OvsdbExecutor"),
     (nothing_below_prints, "harness.runner", "def f():\n    print('done')"),
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),
+    (private_names_stay_private, "harness.lab", "from harness.executor import _helper"),
+    (private_names_stay_private, "harness.lab", "from harness import executor\nexecutor._helper()"),
     (one_source_of_chance, "harness.rehearsal.worker_pool", "from random import Random"),
     (one_source_of_chance, "harness.procedures.plan", "key = hash('x')"),
     (fakes_are_pure, "fake_raft.server", "import time"),
@@ -311,6 +330,7 @@ ALLOWED = [
     ("fake_kube.pods", "from dataclasses import dataclass\nnow = clock.now()"),
     ("harness.executors.sim.executor", "from fake_raft import server\nfrom fake_kube import runtime"),
     ("harness.tape", "import random"),
+    ("harness.lab", "from harness.procedures import _resumable\nfrom harness.procedures._resumable import resumable"),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli.app", "print('hello')"),
 ]

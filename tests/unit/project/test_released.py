@@ -109,6 +109,23 @@ def test_all_released_modules_and_names_are_importable() -> None:
     assert set(missing) == LEFT_OUT
 
 
+def read_table(commit: str, name: str) -> dict[str, list[str]]:
+    lines = (RELEASED_DIR / commit / name).read_text(encoding="utf-8").splitlines()
+    return {key: values.split() for key, _, values in (line.partition(":") for line in lines)}
+
+
+@pytest.mark.parametrize("commit", RELEASES[RELEASES.index("ea76eb52") :])
+def test_release_keeps_its_names_and_options(commit: str) -> None:
+    """The files directly in ``tests/data/released`` cover the earlier releases."""
+    missing = []
+    for module, names in read_table(commit, "modules.txt").items():
+        missing += [f"{module}.{name}" for name in names if not hasattr(import_module(module), name)]
+    for path, names in read_table(commit, "options.txt").items():
+        options = {name for parameter in command(path).params for name in (*parameter.opts, *parameter.secondary_opts)}
+        missing += [f"{path} {name}" for name in names if name not in options]
+    assert missing == []
+
+
 @pytest.mark.parametrize("name", NAMES["members"])
 def test_documented_class_keeps_released_members(name: str) -> None:
     """Instance attributes are found in the source of the class."""

@@ -12,16 +12,16 @@ from html import escape
 from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
-    _describe_exempt_runs,
-    _exemption_lines,
-    _long_stall_lines,
-    _step_change_lines,
+    describe_exempt_runs,
+    format_exemptions,
     format_failure_headline,
+    format_long_stall,
     format_metrics,
     format_metrics_line,
     format_not_run,
     format_real_replay,
     format_replay_command,
+    format_step_changes,
     format_verdict,
     list_verdict_limits,
 )
@@ -72,7 +72,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
                 result,
                 result.subject.line,
                 title,
-                "\n".join(result.regressions or [result.long_stall_description, *_long_stall_lines(result)]),
+                "\n".join(result.regressions or [result.long_stall_description, *format_long_stall(result)]),
             )
         if result.waived_steps:
             level = "error" if result.has_unaccepted_waiver else "warning"
@@ -80,7 +80,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
         if result.approval:
             yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
         if result.step_changes or result.approval_digest:
-            message = "\n".join(_step_change_lines(result))[:MAX_MESSAGE_LENGTH]
+            message = "\n".join(format_step_changes(result))[:MAX_MESSAGE_LENGTH]
             yield _annotation("notice", result, result.subject.line, "changed steps", message)
         if result.not_run_reason:
             yield _annotation("notice", result, result.subject.line, "only analyzed, not run", format_not_run(result))
@@ -156,11 +156,11 @@ def _format_section(result: GateResult) -> Iterator[str]:
     if result.incomplete_reason:
         yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
     if result.exempt_runs:
-        yield f"- {_describe_exempt_runs(result)}"
-        yield from (f"  - {_escape_cell(line)}" for line in _exemption_lines(result))
+        yield f"- {describe_exempt_runs(result)}"
+        yield from (f"  - {_escape_cell(line)}" for line in format_exemptions(result))
     if result.baseline_name:
-        yield from _code_block(_step_change_lines(result))
-    if stall_lines := _long_stall_lines(result):
+        yield from _code_block(format_step_changes(result))
+    if stall_lines := format_long_stall(result):
         yield from _code_block(stall_lines)
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")

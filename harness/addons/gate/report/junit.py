@@ -8,11 +8,11 @@ from types import MappingProxyType
 from xml.etree import ElementTree
 
 from harness.addons.gate.report.text import (
-    _long_stall_lines,
-    _step_change_lines,
     format_failure_headline,
     format_location,
+    format_long_stall,
     format_real_replay,
+    format_step_changes,
     verdict_line,
 )
 from harness.addons.gate.result import FailureMode, GateResult
@@ -56,7 +56,7 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
         if not stage.total_runs:
             ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")
     if result.long_stall_description:
-        text = "\n".join(_long_stall_lines(result))
+        text = "\n".join(format_long_stall(result))
         cases.append(_build_case(result, "write stall", result.long_stall_description, text, 0.0))
     if result.has_unaccepted_waiver:
         cases.append(_build_case(result, "waiver", result.waiver_description, "", 0.0))
@@ -70,7 +70,7 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
                 0.0,
             )
         )
-        ElementTree.SubElement(cases[-1], "system-out").text = _sanitize_xml("\n".join(_step_change_lines(result)))
+        ElementTree.SubElement(cases[-1], "system-out").text = _sanitize_xml("\n".join(format_step_changes(result)))
     failed = sum(case.find("failure") is not None for case in cases)
     skipped = sum(case.find("skipped") is not None for case in cases)
     counts = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}

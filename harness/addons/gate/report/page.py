@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
-    _exemption_lines,
-    _long_stall_lines,
     format_approval,
+    format_exemptions,
     format_frequency,
     format_location,
+    format_long_stall,
     format_metrics_line,
     format_replay_command,
     format_stall,
@@ -51,8 +51,8 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             )
         if result.incomplete_reason:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
-        notes += [f"{label}{line.strip()}" for line in _long_stall_lines(result)]
-        notes += [f"{label}{line}" for line in _exemption_lines(result)]
+        notes += [f"{label}{line.strip()}" for line in format_long_stall(result)]
+        notes += [f"{label}{line}" for line in format_exemptions(result)]
         notes += [f"{label}{line.strip()}" for line in format_approval(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(

@@ -79,7 +79,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         )
     if result.long_stall_case is not None:
         yield f"{format_location(result, 0)}: write stall (L2)"
-        yield from (f"  {line}" for line in _long_stall_lines(result))
+        yield from (f"  {line}" for line in format_long_stall(result))
     for finding in result.findings:
         if finding not in result.root_cause_findings and (
             details or finding in result.errors or finding.rule in (NO_BACKUP, NO_TIMEOUT, NOT_REACHED)
@@ -95,7 +95,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if result.baseline_metrics is not None:
         compared = f"{result.baseline_name}, in {count_noun(result.compared_runs, 'compared case')}"
         yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({compared})"
-        yield from _step_change_lines(result)
+        yield from format_step_changes(result)
     if result.not_run_reason:
         yield format_not_run(result)
     if result.way:
@@ -123,10 +123,10 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
         exempt = f", {stage.exempt_runs} exempt" if stage.exempt_runs else ""
         runs = count_noun(stage.total_runs, "run")
         yield f"{stage.name}: {runs} {stage.words}{more}: {stage.failed_runs} failed{exempt}{void}"
-    yield from _exemption_lines(result)
+    yield from format_exemptions(result)
 
 
-def _long_stall_lines(result: GateResult) -> list[str]:
+def format_long_stall(result: GateResult) -> list[str]:
     """Return the explanation and the replay command of a write stall above the limit, or no lines if there is none."""
     if result.long_stall_case is None:
         return []
@@ -134,7 +134,7 @@ def _long_stall_lines(result: GateResult) -> list[str]:
     return [*explanation, f"replay: {format_replay_command(result, result.long_stall_case)}"]
 
 
-def _step_change_lines(result: GateResult) -> list[str]:
+def format_step_changes(result: GateResult) -> list[str]:
     """Return the difference between the steps of the baseline and those of the procedure, with a heading."""
     if not result.step_changes:
         return ["steps: same as in the baseline", *format_approval(result)]
@@ -167,7 +167,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
     return limits
 
 
-def _exemption_lines(result: GateResult) -> Iterator[str]:
+def format_exemptions(result: GateResult) -> Iterator[str]:
     for failure in result.tolerated_failures[:MAX_SHOWN_FAILURES]:
         quorum = " and without quorum" if failure.shortest_run.ends_without_quorum else ""
         yield (
@@ -178,7 +178,7 @@ def _exemption_lines(result: GateResult) -> Iterator[str]:
         yield f"tolerated: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
 
 
-def _describe_exempt_runs(result: GateResult) -> str:
+def describe_exempt_runs(result: GateResult) -> str:
     without_quorum = result.exempt_runs_without_quorum
     note = f" ({without_quorum} ended without quorum, as did the control run)" if without_quorum else ""
     return f"{count_noun(result.exempt_runs, 'exempt run')} not counted{note}"
@@ -232,7 +232,7 @@ def summarize_verdict(result: GateResult) -> str:
     parts = [f"{failed or 'none'} of {counted} failed" if result.runs else "not run"]
     parts[0] = "no changes on a healthy cluster" if result.is_idle else parts[0]
     parts[0] += f", {failed_without_fault} of them without an injected fault" if failed_without_fault else ""
-    parts += [_describe_exempt_runs(result)] if result.exempt_runs else []
+    parts += [describe_exempt_runs(result)] if result.exempt_runs else []
     parts += [result.inconclusive_reason] if result.verdict == INCONCLUSIVE else []
     if result.verdict == PASSED:
         parts.append(_describe_coverage(result))

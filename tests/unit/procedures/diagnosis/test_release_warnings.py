@@ -6,8 +6,10 @@ import pytest
 
 from harness.cluster import kube_ovn_releases as releases
 from harness.cluster.spec import TODAY
+from harness.executors.kind import _download
 from harness.procedures import guarded
 from harness.procedures.remedies import diagnose
+from tests.support.paths import ROOT
 from tests.support.views import Cluster, healthy
 
 
@@ -21,7 +23,11 @@ def list_warnings(cluster: Cluster) -> list[str]:
     return [f"{check.seen} {check.why}" for check in warnings]
 
 
-@pytest.mark.parametrize("release", ["v1.9.30", "v1.15.25", "v1.16.3", "v1.17.0", "v1.21.2", "v2.0.0"])
+NEXT_PATCHES = [f"v1.{minor}.{patch + 1}" for minor, patch in map(releases.parse_release, releases.NEWEST_KUBE_OVN)]
+NEXT_MINOR = f"v1.{releases.parse_release(releases.NEWEST_KUBE_OVN[-1])[0] + 1}.0"
+
+
+@pytest.mark.parametrize("release", ["v1.9.30", *NEXT_PATCHES[1:], NEXT_MINOR, "v2.0.0"])
 def test_unexamined_kube_ovn_release_causes_warning(release: str) -> None:
     (warning,) = list_warnings(healthy(3, 1).kube_ovn(release))
     assert release in warning
@@ -39,9 +45,14 @@ def test_examined_releases_cause_no_warning(release: str) -> None:
     assert list_warnings(healthy(3, 1).kube_ovn(release).kubernetes(*releases.NEWEST_KUBERNETES)) == []
 
 
-def test_default_lab_uses_newest_kube_ovn_and_examined_kubernetes() -> None:
-    assert TODAY.kube_ovn == releases.NEWEST_KUBE_OVN[-1]
-    assert TODAY.kubernetes <= releases.NEWEST_KUBERNETES
+def test_default_clusters_run_examined_kubernetes() -> None:
+    assert max(TODAY.kubernetes, _download.DEFAULT_KUBERNETES[_download.VERSION]) <= releases.NEWEST_KUBERNETES
+
+
+def test_manual_names_newest_examined_releases() -> None:
+    text = (ROOT / "docs" / "explanation" / "design.md").read_text("utf-8")
+    newest = (releases.NEWEST_KUBE_OVN[-1], "{}.{}".format(*releases.NEWEST_KUBERNETES))
+    assert [release for release in newest if release not in text] == []
 
 
 @pytest.mark.parametrize(("patch", "is_affected"), [(3, False), (4, True), (7, True), (8, False)])

@@ -14,7 +14,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
-from harness.rehearsal.durations import Durations, _matching_spec
+from harness.rehearsal.durations import Durations, build_matching_spec
 from harness.rehearsal.single_run import Verdict
 
 
@@ -24,7 +24,7 @@ def with_export_stalls(durations: Durations, text: str, plan: Plan, view: Cluste
     The leaders may change before the export is used, so it runs twice: once with the first member as the leader, and
     once with another. The result has no stalls if a run does not complete.
     """
-    spec, export = _matching_spec(plan, view), read_export(text, None)
+    spec, export = build_matching_spec(plan, view), read_export(text, None)
     unknown = replace(durations, longest_stalls=())
     if not durations.longest_stalls or spec is None or export is None or export[2]:
         return unknown
