@@ -32,6 +32,11 @@ _CHOICE_SEPARATOR = "\n\t"
 """The separator that click prints before each choice of a missing argument."""
 
 COMMAND_GROUPS = {
+    "Test procedures, runbooks and scripts": {
+        "init": "Create a project with procedures, scenarios and a CI workflow.",
+        "gate": "Test runbooks and procedures in CI, with a pass or fail result.",
+        "lint": "Report the problems in a runbook, line by line.",
+    },
     "Inspect a cluster": {
         "collect": "Print a script that saves a cluster's state to a file.",
         "status": "Show the health of both databases and every node.",
@@ -54,11 +59,6 @@ COMMAND_GROUPS = {
     "Back up the databases": {
         "backup": "Save and verify a backup of nb and sb.",
         "convert": "Convert a member's file, or repair a backup, for a restore.",
-    },
-    "Check runbooks and scripts": {
-        "lint": "Report the problems in a runbook, line by line.",
-        "gate": "Test runbooks and procedures in CI, with a pass or fail result.",
-        "init": "Create a project with a procedure, scenarios and a CI workflow.",
     },
     "Practice": {"lab": "Practice with kubectl on a simulated cluster."},
     "Set up the shell": {"completion": "Print the completion script for bash, zsh or fish."},
@@ -268,11 +268,13 @@ def _print_version(context: click.Context, _parameter: click.Parameter, value: b
 )
 @click.option("--debug", is_flag=True, callback=_set_debug, expose_value=False, help="Print a traceback on errors.")
 def cli() -> None:
-    """Replace, add or remove a Kube-OVN ovn-central node without losing the OVN databases.
+    """A simulation and test harness for replacing, adding and removing Kube-OVN ovn-central nodes.
+
+    Test your procedures with pytest, gate them in CI, rehearse them with faults, and run them on your cluster.
 
     \b
-    ovnswap status cluster.txt
-    ovnswap plan replace master2 --with master4 cluster.txt
+    ovnswap init
+    ovnswap status --backend sim
 
     Results go to stdout, and progress goes to stderr. Common options can also be set with environment variables, such
     as OVNSWAP_BACKEND.

@@ -25,7 +25,7 @@ from harness.procedures import mutations
 from tests.support.paths import ROOT
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
-EVIDENCE = ROOT / "docs" / "explanation" / "evidence.md"
+EVIDENCE = ROOT / "bench" / "results.md"
 
 
 @cache

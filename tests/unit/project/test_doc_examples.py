@@ -186,10 +186,9 @@ def test_record_outputs_replaces_each_output_and_masks_durations() -> None:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_console_examples_print_documented_output(page: Path, tmp_path: Path) -> None:
     text = page.read_text(encoding="utf-8")
-    directory = ROOT if page == README else tmp_path  # The README's examples run in a clone.
     is_recorded = REWRITE and page == TUTORIAL
     outputs = []
-    for example, result in run_examples(text, directory, tmp_path):
+    for example, result in run_examples(text, tmp_path, tmp_path):
         report = f"$ {example.command}\n{result.stdout}"
         assert is_recorded or matches_output(example.output, result.stdout), report
         assert result.returncode == example.exit_code, report

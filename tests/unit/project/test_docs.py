@@ -21,7 +21,7 @@ REFERENCE = ROOT / "docs" / "reference" / "commands.md"
 LINKS = re.compile(r"\]\((?!http)([^)#]+)")
 CODE_BLOCKS = re.compile(r"(?ms)^```\w*\n(.*?)^```")
 DOCS = ROOT / "docs"
-SOURCE_READMES = ("[a-z]*/README.md", "scenarios/corpus/README.md", "tests/*/*/README.md")
+SOURCE_READMES = ("[a-z]*/README.md", "bench/results.md", "scenarios/corpus/README.md", "tests/*/*/README.md")
 PAGES = sorted({README, *DOCS.rglob("*.md"), *(page for pattern in SOURCE_READMES for page in ROOT.glob(pattern))})
 
 
@@ -111,7 +111,7 @@ def test_documented_commands_use_existing_options(page: Path) -> None:
 def test_readme_commands_use_options_listed_in_short_help() -> None:
     text = "".join(CODE_BLOCKS.findall(README.read_text(encoding="utf-8")))
     lines = [line.partition(" #")[0] for line in text.splitlines() if re.match(r"ovnswap \w", line)]
-    assert len(lines) >= 6
+    assert len(lines) >= 5
     for line in lines:
         arguments = [word for word in shlex.split(line)[1:] if not word.startswith(">")]
         result = ovnswap(*arguments, "-h")

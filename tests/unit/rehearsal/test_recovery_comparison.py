@@ -1,4 +1,4 @@
-"""Compare the documented recovery with the guarded one, and check the resulting table in the evidence page.
+"""Compare the documented recovery with the guarded one, and check the resulting table in bench/results.md.
 
 Regenerate the table with ``OVN_REWRITE=1 pytest tests/unit/rehearsal/test_recovery_comparison.py``.
 """
@@ -18,7 +18,7 @@ from tests.support.golden import REWRITE
 from tests.support.messages import mentions
 from tests.support.paths import ROOT
 
-README = ROOT / "docs" / "explanation" / "evidence.md"
+README = ROOT / "bench" / "results.md"
 SECONDS_PER_STEP = 15.0
 """Cluster seconds between steps. The documented procedure has no waits of its own."""
 
