@@ -50,7 +50,11 @@ def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> li
     """Return the checks for stopping the nodes now. This changes nothing."""
     if request.is_permanent:
         view = executor.view()
-        return check_deletion(view, resolve_nodes(view, request.names))
+        checks = check_deletion(view, resolve_nodes(view, request.names))
+        if (change := unfinished_change(executor, view)) is not None and not change.is_reservation:
+            seen = f"a change is in progress or unfinished: {change.seen}"
+            checks.append(Check(LOCK, REFUSED, seen, "it may still need the node, or be rolled back", change.command))
+        return checks
     if _are_unrelated(executor, request.names):
         return [report_no_member(name) for name in sorted(set(request.names))]
     view = executor.view()

@@ -23,7 +23,7 @@ from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
 from harness.runner import journal
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
-from harness.util.quoting import clean
+from harness.util.quoting import clean, word
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -90,8 +90,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     """Return the change that is in progress or unfinished on this cluster, or None."""
     holder, runs = connection.read_lock(executor)
     if holder is not None and holder.stopping:
-        seen = f"locked by {holder.describe()}"
-        return IncompleteChange(seen, holder.release_advice, live=True, nodes=holder.stopping, is_reservation=True)
+        seen, release = f"locked by {holder.describe()}", f"ovnswap lock release --run-id {word(holder.run_id)}"
+        return IncompleteChange(seen, holder.release_advice, live=True, nodes=holder.stopping, release=release)
     if holder is not None and holder.is_active:
         current = next((record for record in runs if record.run_id == holder.run_id), None)
         prefix = f"{current.words}, by " if current is not None else "no changes yet, started by "

@@ -89,7 +89,7 @@ class IncompleteChange:
         first: The problem to fix before ``command`` can succeed, if any.
         commands: The commands that fix that problem.
         goes_on: Whether ``command`` could make progress now.
-        is_reservation: Whether this is only the reservation for a stop of ``nodes``.
+        release: The command that releases the lock, if this is only the reservation for a stop of ``nodes``.
     """
 
     seen: str
@@ -100,7 +100,11 @@ class IncompleteChange:
     first: str = ""
     commands: tuple[str, ...] = ()
     goes_on: bool = True
-    is_reservation: bool = False
+    release: str = ""
+
+    @property
+    def is_reservation(self) -> bool:
+        return bool(self.release)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +142,11 @@ def build_status_report(
     findings = _quote_remaining_pods(view, diagnose(view, files, begun=has_begun))
     change = change or _detect_manual_change(view, files, findings)
     if change is not None and change.is_reservation and (outage := _find_outage(view, findings, change.nodes)):
-        change = replace(change, first=outage.todo, commands=outage.commands)
+        seen, command = (
+            f"{outage.seen}; {change.seen}",
+            f"cancel that reboot, whose lock blocks a repair: {change.release}",
+        )
+        change = replace(change, seen=seen, command=command, first=outage.todo, commands=outage.commands)
     elif change is not None:
         # Find the problems to fix before the change can continue. If a node that the change does not involve is down,
         # the change would wait for it forever.

@@ -60,6 +60,7 @@ def headline(found: StatusReport) -> list[str]:
     """Format the verdict on whether a change may start, followed by the suggested next commands."""
     if (change := found.change) is not None:  # An incomplete change takes precedence over the findings that it causes.
         verdict = "run in progress" if change.live else "incomplete change"
+        verdict = "NOT safe to work" if change.is_reservation and change.first else verdict
         tolerance = ", ".join(f"{row.name} {format_margin(row.tolerates)}" for row in found.databases)
         lines = [f"{verdict}: {clean(change.seen)}", f"server failures tolerated now: {tolerance}"]
         advice, steps = format_remediation(change.first or change.command, change.commands)

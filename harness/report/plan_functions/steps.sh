@@ -67,9 +67,10 @@ lock_holder() (
   found=$(k get lease ovnswap --ignore-not-found -o "jsonpath=$path" 2>&1) ||
     query_failed "$found"
   expires=$(printf '%s\n' "$found" | grep -Eo '^[0-9]+ ') || exit 0
-  [ "${expires% }" -le "$(date +%s)" ] ||
-    give_up "LOCK-FREE: the cluster is locked by ${found#* } -> wait, or if" \
-      'that run or reboot has ended: ovnswap lock release --run-id ID'
+  [ "${expires% }" -gt "$(date +%s)" ] || exit 0
+  id=$(printf '%s\n' "$found" | grep -Eo '[A-Za-z0-9.+-]+$')
+  give_up "LOCK-FREE: the cluster is locked by $id -> wait, or if that run" \
+    "or reboot has ended: ovnswap lock release --run-id $id"
 )
 
 # note STATE: record progress on the Lease ovnswap, as ovnswap apply does, so

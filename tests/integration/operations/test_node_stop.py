@@ -109,6 +109,7 @@ def test_status_advises_more_than_waiting_only_in_outage(operators, down) -> Non
     operators.lab.sleep(120)
     change = json.loads(operators.type("status", "-o", "json").stdout)["change"]
     assert (C in change["first"], bool(change["first"])) == (C in down, C in down)
+    assert operators.type("status").stdout.startswith("NOT safe to work" if C in down else "run in progress")
 
 
 def test_quick_check_obeys_lock_and_quorum(operators) -> None:
@@ -133,6 +134,12 @@ def test_documented_rotation_allows_deletion_only_after_replacement(operators) -
     spare = operators.lab.spec.node_names()[-1]
     assert operators.type("apply", "replace", C, "--with", spare, "-y", "--no-write-probe").exit_code == 0
     assert refusals(operators, "check", C, *options.split()) == set()
+
+
+def test_deletion_is_refused_while_change_is_unfinished(operators) -> None:
+    spare = operators.lab.spec.node_names()[-1]
+    operators.killed_at("resume ovn-central", "apply", "replace", C, "--with", spare, "-y", "--no-write-probe")
+    assert refusals(operators, "check", C, "--permanent") == {"LOCK"}
 
 
 def test_only_apply_stop_verifies_large_file_in_helper_pod(operators, monkeypatch) -> None:
