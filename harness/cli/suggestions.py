@@ -12,7 +12,7 @@ import click
 from harness.cli.embedded_commands import find_commands
 from harness.cli.options.values import ClusterOptions
 from harness.cluster.preflight import Check
-from harness.util.quoting import word
+from harness.util.quoting import quote_path, word
 
 _CLUSTER_ARGUMENTS_KEY = "harness.same_cluster"
 """The key in click's ``Context.meta`` for the current command's :class:`ClusterArguments`."""
@@ -111,12 +111,12 @@ def command_that_reads(path: Path) -> str:
     context = click.get_current_context(silent=True)
     arguments = [] if context is None else list(context.meta.get(ARGUMENTS_KEY, ()))
     if context is None or "files" not in {parameter.name for parameter in context.command.params}:
-        return f"ovnswap status {word(str(path))}"
+        return f"ovnswap status {quote_path(path)}"
     for flag in ("-f", "--file"):
         if flag in arguments:
             del arguments[arguments.index(flag) : arguments.index(flag) + 2]
     kept = [argument for argument in arguments if not argument.startswith(("-f", "--file=")) and argument != str(path)]
-    return " ".join(["ovnswap", *map(word, kept), word(str(path))])
+    return " ".join(["ovnswap", *map(word, kept), quote_path(path)])
 
 
 def add_cluster_arguments_to_checks(checks: Iterable[Check]) -> tuple[Check, ...]:

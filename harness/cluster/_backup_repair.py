@@ -19,7 +19,7 @@ from typing import Any
 from harness.cluster._backup_loading import find_first_rejected, list_stored_rows, load, parse_record, read_changes
 from harness.errors import BadInput
 from harness.util.phrases import count_noun
-from harness.util.quoting import clean, word
+from harness.util.quoting import clean, quote_path
 
 MAX_DROPPED = 20
 """The limit on overwritten transactions in one file. Each election since the last compaction can leave one."""
@@ -69,7 +69,7 @@ class PartialLoad:
             conflicts = count_noun(len(self.overwritten), "transaction")
             todo += (
                 f", or drop {conflicts} that a leader change apparently overwrote, after which the whole file loads: "
-                f"ovnswap convert {word(str(path))} NEW_FILE --drop-overwritten"
+                f"ovnswap convert {quote_path(path)} NEW_FILE --drop-overwritten"
             )
         return BadInput(seen, why=why, todo=todo)
 

@@ -25,7 +25,7 @@ from harness.cluster._backup_repair import diagnose_loading
 from harness.cluster._copy_scripts import CONVERT, CONVERTED_RECORD, LOAD
 from harness.cluster._timeouts import extend_timeout
 from harness.errors import BadInput
-from harness.util.quoting import word
+from harness.util.quoting import quote_path, word
 
 _RECORD_HEADER_PATTERN = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d{1,19}) ([0-9a-f]{40})\n")
 _CLUSTERED_MAGIC = b"OVSDB CLUSTER"
@@ -225,7 +225,7 @@ def check_readable(path: Path) -> None:
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror or error}", todo="pass the path of a backup file") from None
     if unpack := next((tool for magic, tool in DECOMPRESS_COMMANDS.items() if beginning.startswith(magic)), ""):
-        raise BadInput(f"{path} is compressed", todo=f"{unpack} {word(str(path))}, then pass the decompressed file")
+        raise BadInput(f"{path} is compressed", todo=f"{unpack} {quote_path(path)}, then pass the decompressed file")
 
 
 def read_backup(path: Path) -> BackupFile:
@@ -234,7 +234,7 @@ def read_backup(path: Path) -> BackupFile:
     check_readable(path)
     written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
     if is_clustered(path):
-        todo = f"ovnswap convert {word(str(path))} NEW_FILE, then pass NEW_FILE"
+        todo = f"ovnswap convert {quote_path(path)} NEW_FILE, then pass NEW_FILE"
         raise BadInput(f"{path} is a clustered database file, not a standalone backup", todo=todo)
     name = run_ovsdb_tool(path, "db-name", str(path)).strip()
     database = next((candidate for candidate in Database if candidate.schema == name), None)

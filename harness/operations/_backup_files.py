@@ -15,7 +15,7 @@ from harness.cluster._copy_scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
 from harness.util.phrases import count_noun
-from harness.util.quoting import word
+from harness.util.quoting import quote_path
 
 _CHECK_ID = "BACKUP"
 _BACKUP_PATTERNS = ("ovn[ns]b_db.db", "*ovn[ns]b_db*.backup")
@@ -55,7 +55,7 @@ def _verify_backup(path: Path) -> Check:
             with tempfile.TemporaryDirectory() as directory:
                 rows = _convert_member_file(path, Path(directory) / "db")
             seen = f"{path} is a clustered file, and its {count_noun(rows, 'row')} can be converted"
-            return Check(_CHECK_ID, WARN, seen, todo=f"before a restore: ovnswap convert {word(str(path))} NEW_FILE")
+            return Check(_CHECK_ID, WARN, seen, todo=f"before a restore: ovnswap convert {quote_path(path)} NEW_FILE")
         database = backup_file.read_backup(path).database
         records = read_records(path)
     except BadInput as error:

@@ -19,7 +19,7 @@ from harness.operations.backup_store import BackupStore, open_store
 from harness.operations.callbacks import ignore
 from harness.operations.connection import ClusterRef, describe_cluster
 from harness.procedures.steps import Backup
-from harness.util.quoting import word
+from harness.util.quoting import quote_path
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -209,7 +209,7 @@ def _check_replaceable(backup: Path, new_files: Sequence[SavedDatabase]) -> Reta
         if (rows := _count_loaded_rows(path, new.database)) is None:
             message = (
                 f"kept {backup} (its {new.database} file is damaged, unreadable or does not load completely) -> "
-                f"run ovnswap verify --backup {word(str(backup))}, check the volume, then delete the backup"
+                f"run ovnswap verify --backup {quote_path(backup)}, check the volume, then delete the backup"
             )
             return RetainedBackup(backup, RetainReason.UNREADABLE, message)
         if rows > MAX_SHRINK_FACTOR * new.rows:

@@ -29,7 +29,15 @@ def word(text: str) -> str:
     Control characters, which Kubernetes names never contain, are escaped so that they cannot start another command or a
     comment.
     """
-    return text if isinstance(text, Expression) else shlex.quote(printable(text))
+    return text if isinstance(text, Expression) else shlex.quote(clean(text))
+
+
+def quote_path(path: object) -> str:
+    """Quote a file's path like :func:`word`, but preserve repeated spaces.
+
+    They are separated by empty quotes, because reports collapse spaces, and two spaces can start a line's comment.
+    """
+    return re.sub(r"(?<= )(?= )", "''", shlex.quote(printable(str(path))))
 
 
 def format_assignment(name: str, value: str) -> str:

@@ -10,7 +10,7 @@ from harness.cli.help_text import SectionCommand
 from harness.cli.output import write
 from harness.operations._backup_files import convert_backup
 from harness.util.phrases import count_noun
-from harness.util.quoting import clean, word
+from harness.util.quoting import clean, quote_path
 
 
 @click.command(cls=SectionCommand)
@@ -33,5 +33,5 @@ def convert(file: Path, new_file: Path, drop_overwritten: bool) -> None:
     rows, dropped = convert_backup(file, new_file, drop_overwritten=drop_overwritten)
     lines = [f"dropped: {description}" for description in dropped]
     lines.append(f"written: {clean(str(new_file))}, {count_noun(rows, 'row')}, verified")
-    lines.append(f"next:    ovnswap plan restore {word(str(new_file))}")
+    lines.append(f"next:    ovnswap plan restore {quote_path(new_file)}")
     write("\n".join(lines), None)

@@ -33,7 +33,7 @@ from harness.report._cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
-from harness.util.quoting import word
+from harness.util.quoting import quote_path
 from harness.util.tagged_text import has_tag
 
 FORMATS = ("table", "json", "sh", "md")
@@ -106,7 +106,7 @@ def _plan(
             next_commands = (
                 same_cluster.commands_for_saved_plan(file_name)
                 if form == "json"
-                else [same_cluster.suggest("rehearse", file_name), f"sh {word(file_name)}"]
+                else [same_cluster.suggest("rehearse", file_name), f"sh {quote_path(file_name)}"]
             )
         for line in format_lines(next_commands):
             print_message(line)

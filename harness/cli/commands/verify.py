@@ -27,7 +27,7 @@ from harness.procedures.remedies import diagnose
 from harness.report.status import build_status_report
 from harness.report.text import format_checklist
 from harness.runner.runner import MEMBERSHIP_VERBS
-from harness.util.quoting import word
+from harness.util.quoting import quote_path
 
 
 @click.command(cls=SectionCommand)
@@ -142,7 +142,7 @@ def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
                 Check("BACKUP", REFUSED, f"{name}: {damage}", "the backup cannot be restored", "create a new backup")
             )
         elif backup_file.is_clustered(Path(name)):
-            convert = f"before a restore: ovnswap convert {word(name)} NEW_FILE"
+            convert = f"before a restore: ovnswap convert {quote_path(name)} NEW_FILE"
             checks.append(Check("BACKUP", WARN, f"{name} is intact, but is a clustered file", todo=convert))
         elif not has_ovsdb_tool():
             seen = f"{name} has intact checksums, but was not loaded"
@@ -156,6 +156,6 @@ def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
             fallback = (
                 f"if {database} is lost on all nodes, scale {CENTRAL} to 0 and run the following command on {first}"
             )
-            why = f"to restore it: ovnswap apply restore {word(name)}; {fallback}"
+            why = f"to restore it: ovnswap apply restore {quote_path(name)}; {fallback}"
             checks.append(Check("BACKUP", OK, f"{name} loads completely", why, commands=(line,)))
     return checks

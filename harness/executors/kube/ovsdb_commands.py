@@ -28,7 +28,7 @@ from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
 from harness.util import private_files
-from harness.util.quoting import word
+from harness.util.quoting import quote_path
 
 APPCTL_TIMEOUT = 10
 """The timeout that ovn-appctl uses when waiting for a server, in seconds."""
@@ -290,7 +290,7 @@ def _save_backup(
     if damage := backup_file.find_damage(path, database):
         return Reply(1, f"the {database} backup from {container.pod} is unreadable: {damage}")
     if is_clustered and shutil.which("ovsdb-tool") is None:
-        todo = f"install ovsdb-tool, then run: ovnswap convert {word(str(path))} NEW_FILE"
+        todo = f"install ovsdb-tool, then run: ovnswap convert {quote_path(path)} NEW_FILE"
         api.notify(f"warning: {path} is a clustered file, and was not verified -> {todo}")
     elif is_clustered and (error_text := backup_file.convert_to_standalone(path, int(fields[-2]))):
         return Reply(1, f"the {database} file from {container.pod} cannot be converted: {error_text}")

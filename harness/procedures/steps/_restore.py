@@ -24,7 +24,7 @@ from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentKind, with_comment
-from harness.util.quoting import clean, word
+from harness.util.quoting import clean, quote_path, word
 
 _CONFLICT_ERRORS = ("timed out", "duplicate uuid", "constraint violation", "referential integrity violation")
 """The errors with which OVSDB rejects a restore if another client has changed the rows since they were copied."""
@@ -96,7 +96,7 @@ def _require_same_schema(
     schema, socket = f"ovn-{database}.ovsschema", f"unix:/var/run/ovn/ovn{database}_db.sock"
     pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
     get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
-    convert = f"ovsdb-tool convert {word(file)} {schema} {word(f'{file}.converted')}"
+    convert = f"ovsdb-tool convert {quote_path(file)} {schema} {quote_path(f'{file}.converted')}"
     todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
     backup_version, current_version = backup.schema.get("version"), current.schema.get("version")
     if backup_version != current_version:
@@ -115,7 +115,7 @@ def _require_unchanged_backup(file: str, digest: str) -> None:
         if hashlib.file_digest(backup, "sha256").hexdigest() != digest:
             raise Refused(
                 f"{file} has changed since the plan was created",
-                todo=f"generate the plan again: ovnswap plan restore {word(file)}",
+                todo=f"generate the plan again: ovnswap plan restore {quote_path(file)}",
             )
 
 
@@ -136,7 +136,7 @@ class CompareBackup(Step):
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
         current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
         current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
-        return f"ovsdb-tool query {word(self.file)} {word(query)}", current
+        return f"ovsdb-tool query {quote_path(self.file)} {word(query)}", current
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.leader(self.database) is None:
@@ -182,7 +182,7 @@ class RestoreBackup(Step):
         socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
         restore = lines.in_pod(view, lines.find_leader_pod_name(view, self.database), "")
         restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
-        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{word(self.file)}",)
+        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{quote_path(self.file)}",)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
@@ -213,7 +213,7 @@ class RestoreBackup(Step):
 
     @property
     def _offline_advice(self) -> str:
-        return f"restore it while {CENTRAL} is stopped: ovnswap apply restore {word(self.file)} --offline"
+        return f"restore it while {CENTRAL} is stopped: ovnswap apply restore {quote_path(self.file)} --offline"
 
     def _require_response(self, reply: Reply) -> None:
         why = "the restore is a single transaction, so it was applied either completely or not at all"
@@ -264,7 +264,7 @@ class StageBackup(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        file = word(self.file)
+        file = quote_path(self.file)
         arguments = f'{directory} {self.database.file} {word(self.staged_name)} "$(wc -c <{file})"'
         where = (
             f"on {clean(self.node)}, in a container of the {CENTRAL} image with the database directory and the backup"

@@ -110,15 +110,6 @@ class SetMinReadySeconds(Step):
             return frozenset(), frozenset({"minReadySeconds"})
         return frozenset({"labels"}), frozenset({"minReadySeconds", f"pods {self.workload}"})
 
-    def blocked(self, view: ClusterView) -> Problem | None:
-        workload = view.workload(self.workload)
-        settings = workload.settings if workload is not None else None
-        deadline = (settings.progress_deadline if settings is not None else None) or _DEFAULT_PROGRESS_DEADLINE
-        if self.seconds < deadline:
-            return None
-        seen = f"minReadySeconds {self.seconds} is not below progressDeadlineSeconds {deadline}"
-        return Problem(seen, why="Kubernetes rejects such a value", todo="use a lower value, such as 30", fatal=True)
-
     def undo(self, view: ClusterView) -> str:
         return SetMinReadySeconds(self.workload, 0).commands(view)[0]
 
@@ -127,6 +118,12 @@ class SetMinReadySeconds(Step):
         return workload is not None and workload.min_ready_seconds == self._target(view)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        workload = view.workload(self.workload)
+        settings = workload.settings if workload is not None else None
+        deadline = (settings.progress_deadline if settings is not None else None) or _DEFAULT_PROGRESS_DEADLINE
+        if self.seconds >= deadline:
+            seen = f"minReadySeconds {self.seconds} is not below progressDeadlineSeconds {deadline}"
+            raise StepFailed(seen, why="Kubernetes rejects such a value", todo="use a lower value, such as 30")
         executor.patch_rollout(self.workload, min_ready_seconds=self._target(view))
 
 

@@ -86,5 +86,5 @@ def test_file_damage_warns_but_does_not_block_if_executor_has_no_file_check(simu
 @pytest.mark.parametrize(("state", "expected"), [(FileState.UNREAD, None), (FileState.DAMAGED, "error")])
 def test_kube_executor_distinguishes_unverified_from_damaged_file(simulator, state, expected):
     executor = ForwardingExecutor(simulator)
-    executor.check_member_file = lambda _node, database: FileProblem(database.file, state, "error")
+    executor._check_file = lambda _node, database: FileProblem(database.file, state, "error")
     assert KubernetesExecutor.file_damage(executor, Database.NB, FIRST) == expected

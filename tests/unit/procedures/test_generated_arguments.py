@@ -99,6 +99,8 @@ def test_zero_restores_min_ready_seconds_after_any_values(workload, values):
             assert cluster.view().workload(workload).min_ready_seconds == seconds
 
 
-@pytest.mark.parametrize(("seconds", "is_blocked"), [(599, False), (600, True)])
-def test_min_ready_seconds_must_be_below_progress_deadline(seconds, is_blocked):
-    assert (steps.SetMinReadySeconds(CENTRAL, seconds).blocked(healthy(3).view()) is not None) == is_blocked
+def test_min_ready_seconds_must_be_below_progress_deadline():
+    with closing(create_cluster("sim", ClusterSpec(versions=TODAY))) as cluster:
+        run(cluster, build_plan(steps.SetMinReadySeconds(CENTRAL, 599)))
+        with pytest.raises(OvnswapError, match="progressDeadlineSeconds"):
+            run(cluster, build_plan(steps.SetMinReadySeconds(CENTRAL, 600)))

@@ -1,4 +1,4 @@
-"""A quoted word reaches the shell unchanged."""
+"""A quoted path reaches the shell unchanged."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import shlex
 
 import pytest
 
-from harness.util.quoting import word
+from harness.util.quoting import clean, quote_path
 
 
 @pytest.mark.parametrize("text", ["my  backups/nb.db", " leading", "it's $(id); x"])
-def test_word_preserves_text(text: str) -> None:
-    assert shlex.split(word(text)) == [text]
+def test_quoted_path_survives_report(text: str) -> None:
+    assert shlex.split(clean(quote_path(text))) == [text]
 
 
-def test_word_cannot_start_another_line() -> None:
-    assert "\n" not in word("a\nb")
+def test_quoted_path_cannot_start_another_line() -> None:
+    quoted = quote_path("a  # b\nc")
+    assert ("\n" in quoted, "  # " in quoted) == (False, False)

@@ -255,7 +255,7 @@ def _describe_coverage(result: GateResult) -> str:
     else:
         text = "every selected combination of fault type and step was tested"
     if result.selection.faults:
-        text += f"; --faults limited the fault types to: {', '.join(result.selection.faults)}"
+        text += f"; this is a sample, because --faults selected only: {', '.join(result.selection.faults)}"
     return text
 
 
