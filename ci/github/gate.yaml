@@ -34,7 +34,7 @@ jobs:
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
-      # The budget is for the whole job. Each changed Python procedure needs up to 2 minutes of it for --at-least.
+      # The budget is for the whole job. Each changed Python procedure needs about 3 minutes of it for --at-least.
       - run: >-
           ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --shard "$SHARD" --time-budget 12m --at-least first-round
           --sandbox -o github

@@ -284,7 +284,7 @@ class ObservedExecutor(ExecutorWrapper):
         return AttemptResult("done", result=result)
 
     def _allow_reaction_time(self, watch: Callable[[Progress], None] | None, progress: Progress) -> None:
-        """Judge a step without a precondition like the same command in a script, and then call ``watch``."""
+        """Check a step without a precondition like the same command in a script, and then call ``watch``."""
         if progress.kind == "started":
             has_precondition = type(progress.step).blocked is not Step.blocked
             self.observer.monitor.context.reaction_seconds = 0.0 if has_precondition else REACTION_SECONDS

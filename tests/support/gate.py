@@ -12,6 +12,8 @@ from harness.addons.gate.subject import Subject, subjects_from_file
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.procedures import guarded
+from harness.rehearsal.case import Case
+from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.report.plan_markdown import render_runbook as markdown
 
 OLD_NODE = "kube-ovn-control-plane3"
@@ -49,3 +51,7 @@ def exported(members: int = 3) -> bytes:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
         return markdown(plan, plan.forecast(view), view).encode()
+
+
+def succeed(case: Case) -> RunSummary:
+    return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 1, (), "", 0.0)

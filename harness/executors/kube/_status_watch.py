@@ -159,7 +159,7 @@ def _is_server_stopped(result: ExecResult) -> bool:
 
     A blocked server causes a timeout of ovn-appctl instead, either before or after it has printed its status.
     """
-    return not (result.query_failed or result.code == ovsdb_commands._TIMEOUT_EXIT_CODE or result.stdout)
+    return not (result.query_failed or result.code == ovsdb_commands.TIMEOUT_EXIT_CODE or result.stdout)
 
 
 def _find_unresponsive_nodes(

@@ -41,7 +41,7 @@ STATUS_TIMEOUT = 2 * APPCTL_TIMEOUT + EXEC_OVERHEAD
 
 BACKUP_TIMEOUT = 600.0
 
-_TIMEOUT_EXIT_CODE = 142
+TIMEOUT_EXIT_CODE = 142
 """The exit code of ovn-appctl after a timeout: 128 + SIGALRM."""
 
 # Third-party images may lack ovn-appctl. ovs-appctl is the same program.
@@ -204,7 +204,7 @@ def send_command(api: ApiServerClient, container: ContainerRef, database: Databa
     times out or is interrupted, or if ovn-appctl times out.
     """
     result = pod_exec.run(api, container, appctl_command(database, *command), APPCTL_TIMEOUT + EXEC_OVERHEAD)
-    if result.is_outcome_unknown or (result.verdict is ExecOutcome.NONZERO and result.code == _TIMEOUT_EXIT_CODE):
+    if result.is_outcome_unknown or (result.verdict is ExecOutcome.NONZERO and result.code == TIMEOUT_EXIT_CODE):
         raise Inconclusive(
             f"{what} on {container.pod}: {result.error}",
             why="the server may or may not have received the command",

@@ -6,7 +6,6 @@ import re
 from collections import Counter
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from pathlib import Path
 
 import pytest
 
@@ -20,7 +19,7 @@ from tests.support.paths import ROOT
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
 SURVIVORS = [(label, mutation) for label in mutant_records.GUARDED for mutation in RECORDS[label].survivors]
-PAGE = Path(__file__).with_name("README.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "tests/integration/search_quality/README.md").read_text(encoding="utf-8")
 ROWS = [line.split(" | ") for line in PAGE.splitlines() if line.startswith("| `")]
 
 

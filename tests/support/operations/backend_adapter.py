@@ -254,7 +254,7 @@ def connect_kube_executor(
     api = LabApi(lab)
     installation = discovery.find(api, "lab", lab.spec.namespace)
     kube_executor = executor.KubernetesExecutor(api, installation, backups=backups, may_create_pods=True)
-    assert kube_executor.versions.ovs  # Query it now, so that a test can script the execs of the next view.
+    _ = kube_executor.versions  # Query them now, so that a test can script the execs of the next view.
     kube_executor.acquire("this-run")
     return kube_executor
 

@@ -53,7 +53,7 @@ def test_gate_is_inconclusive_only_if_required_coverage_is_missed(options: tuple
     first = result.stdout.splitlines()[0]
     assert first.startswith(f"verdict: {'inconclusive' if code else 'passed'}: guarded:remove: ")
     assert mentions(first, "--at-least") is bool(code)
-    assert code or re.search(r"; not every .* \(\d+ of \d+ combinations\)", first)
+    assert code or re.search(r"this is a sample: not every .* \(\d+ of \d+ combinations\)", first)
 
 
 @pytest.mark.parametrize(

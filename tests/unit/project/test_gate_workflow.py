@@ -65,6 +65,7 @@ def run_gate_step(repository: Path) -> subprocess.CompletedProcess[str]:
         **WORKFLOW["env"],
         "PATH": f"{tools}:{os.environ['PATH']}",
         "PYTHONPATH": str(ROOT),
+        "SHARD": "1/1",
         "GITHUB_BASE_REF": "main",
         "GITHUB_STEP_SUMMARY": str(repository.parent / "summary.md"),
     }

@@ -13,7 +13,7 @@ from harness.addons.gate.subject import built_in_subjects
 from harness.errors import BadInput
 from harness.rehearsal.receipt import FIRST_ROUND
 from tests.support.cli import error_of, ovnswap
-from tests.unit.addons.gate.test_stage_runner import succeed
+from tests.support.gate import succeed
 
 (SUBJECT,) = built_in_subjects("guarded:add", (2,))
 FAULTS = ("crash", "lost-answer", "template")
@@ -67,7 +67,7 @@ def test_shards_find_same_failures_as_one_process(blind_restart):
     assert [data["shard"] for _, data in shards] == ["1/2", "2/2"]
 
 
-@pytest.mark.slow
+@pytest.mark.needs_libraries
 def test_dask_finds_same_failures_as_one_process(blind_restart):
     distributed = pytest.importorskip("distributed", reason="no Dask here: pip install 'ovnswap[cluster]'")
     plan = ("bench.first_failure.sources.plain:remove", "--faults", "operator-dies", "--runs", "12")

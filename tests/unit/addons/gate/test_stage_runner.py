@@ -23,6 +23,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import ALL, FIRST_ROUND, LESS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import Halted
+from tests.support.gate import succeed
 from tests.support.messages import numbers_in
 
 (SUBJECT,) = built_in_subjects("guarded:remove")
@@ -63,10 +64,6 @@ STAGES = build_stages(
     (),
 )
 ALL_RUNS = 2 + 28 + 4 * STEPS + 2
-
-
-def succeed(case: Case) -> RunSummary:
-    return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 1, (), "", 0.0)
 
 
 def get_stuck(case: Case) -> RunSummary:

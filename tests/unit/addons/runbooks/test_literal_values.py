@@ -106,13 +106,13 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
 
 
 def test_gate_runs_repair_script_past_its_precondition_check() -> None:
-    """The target is first in NODE_IPS, so it bootstraps a new cluster if its network fails after it lost its file."""
+    """The script removes a file without waiting for its kick to commit, which a fault at its fourth change reveals."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
     result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.way.startswith(INTERPRETED)
     assert numbers_in(result.way) == [5]
     (failure,) = (failure for failure in result.failures if failure.stages == ("faults",))
-    assert any(reason.startswith("S15") for reason in failure.shortest_run.reasons)
+    assert any(reason.startswith("P4") for reason in failure.shortest_run.reasons)
 
 
 @pytest.mark.parametrize(
