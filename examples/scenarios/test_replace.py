@@ -4,11 +4,12 @@
 """
 
 from harness import scenario
+from harness.cluster.spec import TODAY
 from runbooks import replacement
 
 
 def test_replace_keeps_quorum_and_every_write(ovn):
-    cluster = scenario.cluster(ovn, members=3, spares=1)
+    cluster = scenario.cluster(ovn, members=3, spares=1, versions=TODAY)
     old_node = scenario.target(cluster, "leads-both")
     new_node = cluster.view().nodes[-1].name
 
