@@ -230,7 +230,8 @@ def test_gate_passes_correct_program_and_locates_injected_mistake(tmp_path: Path
         assert any(line.startswith(f"::error file={path},line={pair.line},") for line in errors)
         (failure,) = (line for line in errors if f"replay: ovnswap rehearse {path} --as-is" in line)
         assert pair.words in failure
-        assert failure.count("%0A") <= 6
+        assert "outcome:" not in failure  # The annotation has the explanation, but not the whole event log.
+        assert failure.count("%0A") <= 10
 
 
 RESTART_TEMPLATE = f"""#!/bin/bash
