@@ -81,7 +81,8 @@ def enable_for_command(argv: Sequence[str]) -> None:
     such a subclass, so it runs with the extensions only if :data:`COMPILED_VARIABLE` is 1.
     """
     arguments = " ".join([*argv, *_options_from_environment()])
-    if not argv or argv[0] not in ("rehearse", "gate") or _REMOTE_OPTION.search(arguments):
+    command = next((word for word in argv if word != "--debug"), "")
+    if command not in ("rehearse", "gate") or _REMOTE_OPTION.search(arguments):
         if Extensions in sys.meta_path:
             sys.meta_path.remove(Extensions)
             os.environ[COMPILED_VARIABLE] = "0"

@@ -37,6 +37,19 @@ points = single_faults.find_injection_points(case)
 cases = single_faults.pseudorandom_order(list(single_faults.single_faults(case, points, tuple(FAULTS.values()))))
 print(json.dumps([single_run.run(faulty).digest for faulty in cases[:12]]))
 """
+INITIAL_FAULTS = """
+from contextlib import closing
+from harness import executors
+from harness.cluster import health
+from harness.cluster.spec import ClusterSpec
+from harness.rehearsal.faults.initial import INITIAL_FAULTS, inject_initial_faults
+for fault in INITIAL_FAULTS:
+    node = "kube-ovn-control-plane4" if fault == "old-files" else "kube-ovn-control-plane3"
+    spec = ClusterSpec(members=3, spares=1, begin=((fault, node),))
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1))) as lab:
+        inject_initial_faults(lab, spec)
+        print(fault, lab.now(), health.all_problems(lab.view()))
+"""
 WHERE = "import harness.executors.sim.executor as sim, fake_kube.cluster as kube; print(sim.__file__, kube.__file__)"
 
 pytestmark = pytest.mark.skipif(
@@ -72,6 +85,12 @@ def test_compiled_rehearsals_have_same_digests(procedure: str) -> None:
     """Each build generates its own cases, because pickles are not compatible between the builds."""
     script = f"procedure = {procedure!r}\n{REHEARSE}"
     assert json.loads(run_script(script)) == json.loads(run_script(script, sources=ROOT))
+
+
+def test_every_initial_fault_has_same_effect_in_compiled_build() -> None:
+    plain = run_script(INITIAL_FAULTS, sources=ROOT)
+    assert "old-files" in plain
+    assert run_script(INITIAL_FAULTS) == plain
 
 
 def test_rehearse_and_workers_use_compiled_build_by_default_with_same_result() -> None:

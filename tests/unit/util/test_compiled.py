@@ -52,14 +52,16 @@ def is_used(*arguments):
     return used
 
 
-@pytest.mark.parametrize("command", ["rehearse", "gate"])
+@pytest.mark.parametrize("command", ["rehearse", "gate", "--debug gate"])
 def test_rehearse_and_gate_use_up_to_date_extensions(clone, command):
-    assert is_used(command)
+    assert is_used(*command.split())
     assert compiled.Extensions.find_spec("fake_raft.server").origin.endswith(EXTENSION_SUFFIXES[0])
     assert compiled.Extensions.find_spec("fake_raft.log") is None
 
 
-@pytest.mark.parametrize("arguments", ["", "apply", "rehearse --dask=tcp://scheduler:8786", "rehearse --backend kube"])
+@pytest.mark.parametrize(
+    "arguments", ["", "apply", "--debug apply", "rehearse --dask=tcp://scheduler:8786", "rehearse --backend kube"]
+)
 def test_other_commands_and_remote_runs_use_plain_python(clone, arguments):
     assert not is_used(*arguments.split())
 
