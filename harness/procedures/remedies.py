@@ -236,11 +236,12 @@ class RemedyFinder:
             return Remedy.from_check(check)
         if not tried and (remedy := self._finish_paused_change()):
             return remedy
-        if remedy := self._reconcile_configuration(check):
-            return remedy
-        # Every plan is refused while the input is incomplete, so ask for the missing input first.
+        # Ask for missing input first. Every plan is refused without it, and a node that one database does not list may
+        # still be a member of the other.
         if incomplete := stale_input.partly_told.detect(self._view):
             return Remedy.from_check(incomplete[0])
+        if remedy := self._reconcile_configuration(check):
+            return remedy
         if (manual := self._unblock_rollout(check) or Remedy.from_check(check)).text:
             return manual
         return self._restore_nodes_or_run_plan(check, tried)

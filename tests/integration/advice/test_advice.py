@@ -121,6 +121,20 @@ def test_advice_from_pasted_output_fixes_outage_that_once_looped(number: int) ->
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
 
 
+def test_advice_asks_for_missing_status_before_it_shrinks_node_ips() -> None:
+    """A node with a new address is a member of only nb, and the pasted output has only the status of sb."""
+    outcome = run_state(2026122900496, use_pasted_input=True)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+    assert not [event for event in outcome.events if "$ kubectl set env" in event]
+
+
+def test_advice_uses_requested_log_of_crashed_pod() -> None:
+    """A member is missing from NODE_IPS, and only the log of its previous container says so."""
+    outcome = run_state(2026122900940, use_pasted_input=True)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+    assert [event for event in outcome.events if "not in env NODE_IPS" in event]
+
+
 def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)

@@ -30,6 +30,7 @@ START_TIME = 1_773_480_000
 """The Unix time at which every simulation starts."""
 LINE_TIMEOUT, WAIT_TIMEOUT, WATCH_SECONDS = 3600.0, 600.0, 60.0
 """The time limits, in seconds, for a command line, for a kubectl command that waits, and for ``kubectl --watch``."""
+MAX_LOG_LINES = 1000
 
 
 class ShellResult(NamedTuple):
@@ -127,6 +128,10 @@ class ExtendedShell(OperatorShell):
                 call.say("lab\n")
             case ["config", "view"]:
                 call.say("current-context: lab\n")
+            case ["logs", pod] if "previous" in options:
+                reply = lab.previous_log(pod, int(options["tail"].value) if "tail" in options else MAX_LOG_LINES)
+                call.say(reply.text + "\n")
+                return reply.code
             case ["logs" | "cp" | "describe", *_]:
                 pass
             case ["exec", "--", *_]:  # The pod lookup found nothing, because the new leader has no label yet.
