@@ -25,7 +25,6 @@ FIVE_MEMBER_OPTIONS = ("--members", "5", "--", "kube-ovn-control-plane3")
 MISTAKE_LOCATIONS = {
     "add.py": None,
     "add.zh.md": None,
-    "restart.zh.md": None,
     "cron-right/nightly.sh": None,
     "make-add/Makefile": None,
     "remove-node.sh": None,
@@ -33,6 +32,7 @@ MISTAKE_LOCATIONS = {
     "cron-wrong/weekly.sh": ("cron-wrong/lib.sh", 5),
     "helm-add.sh": ("helm-add.sh", 18),  # In the rollout, the new node leads nb before the old pods list it.
     "make-remove/Makefile": ("make-remove/Makefile", 11),
+    "restart.zh.md": ("restart.zh.md", 7),  # It deletes a pod without checking the other members first.
     "role-add/add.yml": ("role-add/roles/ovn_member/tasks/main.yml", 12),
     "workflow.yml": ("workflow.yml", 17),
 }

@@ -41,7 +41,7 @@ from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._pod_stops import PodStop
+from harness.cluster._pod_stops import PodStop, StopReason
 from harness.cluster._symptom import Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
@@ -95,7 +95,7 @@ INSTALL_COMMANDS = {
 SHORT_RUN_SECONDS = 300.0
 """The time limit for a run that only needs to observe the first changes, in simulated seconds."""
 SERVER_STOP_SECONDS = 1.0
-"""The minimum time that a server takes to stop, in simulated seconds."""
+"""The time that a change usually takes to stop a server, in simulated seconds."""
 INVENTORY_GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
 """The groups in the lab's Ansible inventory that contain all members."""
 RECOVERY_SECONDS = 300.0
@@ -302,9 +302,11 @@ class ScriptRun:
         failure_times += [self.stall[0] + 2 * SERVER_STOP_SECONDS] if self.stall else []
         if self.code != 0 and not failure_times and self.last_call is not None and self.last_call.line:
             return self.last_call
-        before = [
-            change for change in self.changes if change.at <= min(failure_times, default=math.inf) - SERVER_STOP_SECONDS
-        ]
+        failed_at = min(failure_times, default=math.inf)
+        # A deleted pod can stop its servers sooner than other changes take effect.
+        deleted_at = [stop.at for stop in self.pod_stops if stop.reason is StopReason.REQUEST and stop.at <= failed_at]
+        latest = max([failed_at - SERVER_STOP_SECONDS, *deleted_at])
+        before = [change for change in self.changes if change.at <= latest]
         return next((change for change in reversed(before or self.changes) if change.line), None)
 
     @property
