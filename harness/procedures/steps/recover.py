@@ -343,6 +343,8 @@ class RestartWriter(DeletePods):
     """
 
     heading = "restart {0.app}"
+    # A pod on a node that is down stays Terminating, so kubectl must not wait for it. AwaitClients follows this step.
+    line = "kubectl delete pod -n {1.namespace} -lapp={0.app} --wait=false"
     done = "the {0.app} pods have restarted since the databases came up"
     unseen = True
     ends_itself = True

@@ -37,6 +37,12 @@ def test_remediations_fix_each_injected_condition(kind: str, number: int) -> Non
     assert expected or not broken, f"{broken}\n{details}"
 
 
+@pytest.mark.slow
+def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> None:
+    """The release needs a restart of kube-ovn-controller, and one of its pods is on the node that is replaced."""
+    test_remediations_fix_each_injected_condition("dead node", 15)
+
+
 @pytest.mark.parametrize(
     ("fault", "names"),
     [
