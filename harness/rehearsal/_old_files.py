@@ -46,13 +46,11 @@ def add_stopped_member(lab: LabExecutor, node: str) -> None:
 
 def _run_until_joined(lab: FakeKubeExecutor[Any], node: str) -> None:
     """Run ovn-central on ``node`` outside Kubernetes, so that the labels, NODE_IPS and other pods do not change."""
-    from fake_kube.objects import Pod  # Imported lazily because it is slow to load.
-
     with lab.guard():
         address = lab.machines.require_machine(node).address
         member = lab.kube.pods_of(CENTRAL)[0]
-        # copy.copy() does not work for the classes of the compiled simulator.
-        pod = Pod(member.item, f"{CENTRAL}-former-member", member.template, member.controller)
+        # copy.copy() fails for the classes of the compiled simulator, and this package may not import the models.
+        pod = type(member)(member.item, f"{CENTRAL}-former-member", member.template, member.controller)
         pod.node, pod.address = node, address
         pod.env = {**member.env, "NODE_IPS": f"{member.env['NODE_IPS']},{address}"}
         lab.machines.start(pod, lambda _code: None)
