@@ -213,9 +213,19 @@ def _find_staying_hosts(view: ClusterView) -> set[str]:
 
 
 def _has_stale_member_blocking_restart(view: ClusterView) -> bool:
-    """Return whether a stale server ID makes the quorum of a database depend on all of its hosts."""
-    led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
-    return any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led)
+    """Return whether a stale server ID makes the quorum of a database depend on all of its hosts.
+
+    A database counts only if it has a quorum to lose: it has a leader, or enough running members to elect one.
+    """
+    for database in DATABASES:
+        hosts = health.member_hosts(view, database)
+        if len(hosts) == len({*hosts}):
+            continue
+        needed = majority(len(hosts))
+        has_quorum = view.leader(database) is not None or len(health.running_hosts(view, database)) >= needed
+        if has_quorum and len({*hosts}) <= needed:
+            return True
+    return False
 
 
 def _has_ready_pod_without_member(view: ClusterView) -> bool:
