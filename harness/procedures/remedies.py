@@ -242,9 +242,16 @@ class RemedyFinder:
             return Remedy.from_check(incomplete[0])
         if remedy := self._reconcile_configuration(check):
             return remedy
-        if (manual := self._unblock_rollout(check) or Remedy.from_check(check)).text:
-            return manual
+        if remedy := self._unblock_rollout(check):
+            return remedy
+        if check.todo and not self._has_tried_repair(check, tried):
+            return Remedy.from_check(check)
         return self._restore_nodes_or_run_plan(check, tried)
+
+    def _has_tried_repair(self, check: Check, tried: set[PlanRequest]) -> bool:
+        """Return whether the search started from a repair of the node in ``check``, so that waiting will not help."""
+        repaired = {request.node for request in tried if request.verb == PlanVerb.REPAIR}
+        return any(self._view.name_at(host) in repaired for host in check.hosts)
 
     def _finish_paused_change(self) -> Remedy | None:
         """Return the fix for a rollout that an ovnswap run paused without leaving a run record, or None."""
