@@ -63,6 +63,7 @@ class LeaderCheckerHooks:
         fatal: Report that the pod's checker has exited, which also ends the start script.
         write_header: Save the Raft headers (cluster ID and server ID) of both databases to their ``.hdr`` files.
         compact: Run ``ovsdb-server/compact`` on both servers.
+        log: Append a line to the log of the pod's container.
     """
 
     ask_peers: Callable[[Pod, str, Callable[[PeerObservation], None]], None] | None = None
@@ -70,6 +71,7 @@ class LeaderCheckerHooks:
     fatal: Callable[[Pod, str], None] | None = None
     write_header: Callable[[Pod], None] | None = None
     compact: Callable[[Pod], None] | None = None
+    log: Callable[[Pod, str], None] | None = None
 
 
 class LeaderChecker:
@@ -162,11 +164,17 @@ class LeaderChecker:
         expected = len([item for item in pod.env.get("NODE_IPS", "").split(",") if item.strip()])
         if needed and self._strikes.get(key, 0) >= needed:
             self._strikes[key] = 0
+            self._log(pod, f"found another ovn-{peers.db} leader at {peers.leaders[0]}, exiting process to restart")
             self._terminate_pod(pod, f"{peers.db}: multiple leaders, also {', '.join(peers.leaders)}")
         elif self._has_integrity_check(pod) and peers.servers is not None and peers.servers < expected:
+            self._log(pod, f"removing db file /etc/ovn/ovn{peers.db}_db.db to force clean rejoin on restart")
             if self._hooks.destroy is not None:
                 self._hooks.destroy(pod, peers.db)
             self._terminate_pod(pod, f"{peers.db}: {peers.servers} servers, {expected} in NODE_IPS")
+
+    def _log(self, pod: Pod, line: str) -> None:
+        if self._hooks.log is not None:
+            self._hooks.log(pod, line)
 
     def _terminate_pod(self, pod: Pod, reason: str) -> None:
         if self._hooks.fatal is not None:

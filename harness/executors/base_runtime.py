@@ -133,7 +133,7 @@ class BaseContainer(ABC, Generic[M]):
         self.serving = False
         """Whether the start script has finished starting the servers and now runs Kube-OVN's leader checker."""
         self.log_lines: list[str] = []
-        """The output lines of the start script."""
+        """The output lines of the start script and of the leader checker."""
         self._profile = profile
         self._clock = clock
         self._on_exit = exited
@@ -316,6 +316,7 @@ class BaseRuntime(ABC, Generic[M, C]):
             fatal=self._exit_fatally,
             write_header=self._write_headers if self._profile.writes_header else None,
             compact=self._compact,
+            log=self._append_to_log,
         )
 
     def _running_container(self, pod: Pod) -> C | None:
@@ -337,6 +338,11 @@ class BaseRuntime(ABC, Generic[M, C]):
             file = Database(db).file
             container.machine.wipe((file,))
             self._log_action(f"{container.machine.name}: the leader checker deletes {file}")
+
+    def _append_to_log(self, pod: Pod, line: str) -> None:
+        container = self._running_container(pod)
+        if container is not None:
+            container.log_lines.append(line)
 
     def _exit_fatally(self, pod: Pod, reason: str) -> None:
         container = self._running_container(pod)

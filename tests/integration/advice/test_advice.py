@@ -135,6 +135,26 @@ def test_advice_uses_requested_log_of_crashed_pod() -> None:
     assert [event for event in outcome.events if "not in env NODE_IPS" in event]
 
 
+def test_advice_uses_log_of_leader_checker() -> None:
+    """The first node has lost its disk and bootstrapped a second cluster, so the leader checker ends its pod."""
+    outcome = run_state(2026122900144, use_pasted_input=True)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+    assert [event for event in outcome.events if "found another ovn-nb leader" in event]
+
+
+@pytest.mark.slow
+def test_advice_does_not_wait_for_pod_that_needs_repair() -> None:
+    """One member was kicked from sb and another has a new address, so each blocks the plan for the other."""
+    outcome = run_state(2026122900159)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+
+
+def test_advice_starts_no_rollout_while_database_with_stale_member_elects_leader() -> None:
+    """NODE_IPS has an unused address, and nb needs all three hosts, because one has rejoined with a second ID."""
+    outcome = run_state(2026122900346)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+
+
 def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)
