@@ -161,12 +161,12 @@ require_same_install() {
 
 ready() {
   docker_is_up && has_kind || return 1
-  [ -z "$KUBERNETES" ] || has_image kind.local/ovn:trixie || return 1
+  [ -z "$KUBERNETES" ] || has_image kind.local/ovn:trixie-2 || return 1
   docker images -q "${NODE_IMAGE:-kindest/node}" | grep . >/dev/null
 }
 
 build_image() {
-  local base=${LAB_BASE:-kind.local/ovn:trixie} context=$DIR/image
+  local base=${LAB_BASE:-kind.local/ovn:trixie-2} context=$DIR/image
   if [ -z "$KUBERNETES" ] && [ -z "${LAB_BASE:-}" ]; then
     base=ovnswap.local/ovn-base:trixie
     has_image $base || quiet docker build -t $base -f ci/kind/image/base.Dockerfile ci/kind/image

@@ -138,10 +138,12 @@ images() {
     printf 'defaults\n timeout client 5s\nfrontend none\n bind :6443\n' | put usr/local/etc/haproxy/haproxy.cfg
     import $BALANCER 'ENTRYPOINT ["/usr/sbin/haproxy","-W","-db","-n","4000","-f","/usr/local/etc/haproxy/haproxy.cfg"]'
   fi
-  if ! has_image kind.local/ovn:trixie; then
-    copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-nbctl,ovn-sbctl,ovn-northd} bin/bash
+  # Change this tag, here and in ci/lab.sh, whenever the contents change. Otherwise, Docker keeps the old image.
+  if ! has_image kind.local/ovn:trixie-2; then
+    # ovnswap runs flock in the pod to verify a file. Kube-OVN's image has it, but busybox does not.
+    copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-nbctl,ovn-sbctl,ovn-northd,flock} bin/bash
     (cd "$ROOT" && cp -r --parents usr/share/{ovn,openvswitch} "$TOP/")
-    import kind.local/ovn:trixie 'CMD ["/bin/sh"]'
+    import kind.local/ovn:trixie-2 'CMD ["/bin/sh"]'
   fi
   has_image "kind.local/node:$1" || node "$1"
 }
