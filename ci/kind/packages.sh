@@ -140,8 +140,8 @@ images() {
   fi
   # Change this tag, here and in ci/lab.sh, whenever the contents change. Otherwise, Docker keeps the old image.
   if ! has_image kind.local/ovn:trixie-2; then
-    # ovnswap runs flock in the pod to verify a file. Kube-OVN's image has it, but busybox does not.
-    copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-nbctl,ovn-sbctl,ovn-northd,flock} bin/bash
+    # ovnswap's scripts need flock and GNU df. Kube-OVN's image has both, but busybox does not.
+    copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-nbctl,ovn-sbctl,ovn-northd,flock,df} bin/bash
     (cd "$ROOT" && cp -r --parents usr/share/{ovn,openvswitch} "$TOP/")
     import kind.local/ovn:trixie-2 'CMD ["/bin/sh"]'
   fi
