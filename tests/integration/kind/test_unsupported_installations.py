@@ -75,7 +75,6 @@ UNSUPPORTED_SETUPS: dict[str, tuple[Modifier, str]] = {
     "single mode by its strategy": (use_recreate_strategy, "runs a single replica"),
     "a standalone server": (variable("NODE_IPS"), "has an empty NODE_IPS"),
     "addresses from elsewhere": (variable("NODE_IPS", valueFrom=REFERENCE), "sets NODE_IPS with valueFrom"),
-    "names for addresses": (variable("NODE_IPS", value="ovn-0.ovn,ovn-1.ovn"), "ovn-0.ovn in NODE_IPS"),
     "addresses of its own": (variable("DB_CLUSTER_ADDR", value="10.0.0.1"), "sets DB_CLUSTER_ADDR"),
     "on the pods' network": (disable_host_network, "does not use the host network"),
     "on a claim": (use_volume_claim, "with its data on a volume"),
@@ -149,6 +148,18 @@ def test_status_is_refused_for_unsupported_modes(
     assert result.code == ExitCode.REFUSED, result.err
     assert "a hosted control plane" in result.complaint
     ovn_record(told=errors | {"hosted control plane": result.complaint})
+
+
+def test_status_reports_host_names_in_node_ips(
+    shared_lab: KindExecutor, create_object, namespace_admin: Operator
+) -> None:
+    item = copy_deployment(shared_lab)
+    variable("NODE_IPS", value="ovn-0.ovn,ovn-1.ovn")(item)
+    create_object("deployment", CENTRAL, item)
+    result = namespace_admin.type("status")
+    assert result.out.startswith("NOT safe to work"), result.out + result.err
+    assert "ovnswap explain invalid-node-ips" in result.out
+    assert namespace_admin.type("plan", "remove", shared_lab.view().labelled()[-1].name).code == ExitCode.REFUSED
 
 
 def test_status_requires_namespace_if_there_are_two_installations(
