@@ -100,6 +100,13 @@ A server blocks its main loop while it builds the reply, for about 0.2 s per MiB
 or on a member that quorum depends on, stalls writes and can cause an election.
 """
 
+SMALL_COPY_TIMEOUT = 5
+"""The time in seconds after which the copy of a small database from the server is given up.
+
+A server with uncommitted log entries delays every transaction, even a read (``ovsdb_txn_precheck_prereq`` in
+ovsdb/trigger.c). Without quorum it never responds, so the file must be copied before the liveness probe ends the pod.
+"""
+
 MAX_SERVER_COPY_KIB = 100 * 1024
 """The largest file whose database is copied from a server that the cluster does not depend on."""
 
@@ -118,7 +125,8 @@ DUMP = rf"""dump() (
     ulimit -f "$(($(df --output=avail -B 1K /etc/ovn | tail -n 1)))";
   fi 2>/dev/null;
   socket=unix:/var/run/ovn/ovn$1_db.sock;
-  ovsdb-client --timeout=120 backup "$socket" "$2" >"$3" && load "$3";
+  seconds=120; [ "$size" -gt {MAX_SMALL_FILE_KIB} ] || seconds={SMALL_COPY_TIMEOUT};
+  ovsdb-client --timeout=$seconds backup "$socket" "$2" >"$3" && load "$3";
 );
 """
 """Defines ``dump nb|sb SCHEMA NEW``, which writes the running server's rows to the standalone file NEW, and loads it.

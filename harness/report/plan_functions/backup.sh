@@ -36,7 +36,8 @@ back_up() (
         ulimit -f "$(($(df --output=avail -B 1K /etc/ovn | tail -n 1)))";
       fi 2>/dev/null;
       socket=unix:/var/run/ovn/ovn$1_db.sock;
-      ovsdb-client --timeout=120 backup "$socket" "$2" >"$3" && load "$3";
+      seconds=120; [ "$size" -gt 2048 ] || seconds=5;
+      ovsdb-client --timeout=$seconds backup "$socket" "$2" >"$3" && load "$3";
     );
     convert() {
       log=$2.log;

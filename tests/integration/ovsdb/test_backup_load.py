@@ -17,7 +17,7 @@ from harness.cluster.preflight import OK
 from harness.executors.kube import ovsdb_commands
 from harness.operations._backup_files import verify_backups
 from tests.support.kept_rows import routes
-from tests.support.kept_rows.servers import DATABASE, create_cluster, run, wait_until
+from tests.support.kept_rows.servers import DATABASE, create_cluster, run, send, wait_until
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 SELECT = {"op": "select", "table": "Address_Set", "where": [], "columns": ["_uuid", "name", "external_ids"]}
@@ -114,6 +114,26 @@ def test_backup_of_incomplete_file_asks_server_only_if_allowed(servers, tmp_path
 
     assert was_dumped(follower, lambda: back_up_as_apply(follower, path, can_block=True))
     assert saved_rows(path) == served_rows(follower)
+
+
+def test_backup_copies_file_if_uncommitted_entry_blocks_reads(servers, tmp_path):
+    """A leader that loses its followers during a write never responds to another transaction."""
+    leader, *followers = servers
+    insert(servers, "committed")
+    for timer in (1000, 2000, 4000, 8000):  # The leader must still accept a write after its followers have stopped.
+        leader.control("cluster/change-election-timer", DATABASE, str(timer))
+        line = f"Election timer: {timer}\n"
+        wait_until(lambda line=line: line in leader.control("cluster/status", DATABASE), "the new election timer")
+    for server in followers:
+        server.close()
+    write = {"op": "insert", "table": "Address_Set", "row": {"name": "uncommitted"}}
+    with closing(send(leader.socket, "transact", DATABASE, write)):
+        wait_until(lambda: b"uncommitted" in leader.file.read_bytes(), "the log entry")
+    path = tmp_path / "backup"
+    for back_up in list_routes(leader, path):
+        path.unlink(missing_ok=True)
+        back_up()
+        assert set(saved_rows(path)) == {"committed", "uncommitted"}
 
 
 def test_exported_backup_asks_server_without_quorum_if_its_file_is_damaged(servers, tmp_path):
