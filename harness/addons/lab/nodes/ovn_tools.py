@@ -34,7 +34,7 @@ from harness.addons.lab.shell.filesystem import (
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.cluster import CENTRAL, DATABASES, Database, northd_probe
-from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD
+from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
@@ -148,7 +148,10 @@ class OvnTools:
                 "external_ids or options"
             )
         if args[0] == "backup":
-            return await self._print_backup(call, database, args[1], float(options.get("timeout") or 10))
+            timeout = float(options.get("timeout") or 10)
+            # A simulated file is always small, so our script picks the short timeout even for a large database.
+            timeout = 120.0 if timeout == SMALL_COPY_TIMEOUT else timeout
+            return await self._print_backup(call, database, args[1], timeout)
         await call.streams.read()
         server = self._machine.server(database)
         if server is None:
