@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 
 from harness.addons.pasted.collect import node_script
 from harness.cluster.faults import FaultKind
+from harness.executors.sim import database_files
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck
 from tests.support.truth.faults import inject
@@ -72,6 +73,8 @@ INLINE_OUTPUT_REQUEST = re.compile(r"add the output of(?: this command[^:]*)?: (
 """Matches an error that asks for the output of a command."""
 NODE_SCRIPT = re.compile(r"for n in ([^;]+); do ovnswap collect --node-files \| ssh \$n sudo sh -s (\S+); done")
 """Matches the command that runs node-files.sh on several nodes."""
+DATA_CHOICE = re.compile(r"decide which data to keep.* with the copy on (?P<node>\S+): (?P<command>ovnswap .*)")
+"""Matches advice that leaves the choice between the running cluster and another copy to the operator."""
 MAX_REQUESTS = 3
 """The number of requests for output that one command may make in a row: statuses, logs and node files."""
 
@@ -200,6 +203,32 @@ class AdviceFollower:
         command = shlex.join(["sh", "-c", node_script(), "sh", match[2]])
         return "".join(run_on_node(lab, node, command).out for node in match[1].split())
 
+    def compare_files(self, commands: list[str], depth: int) -> bool:
+        """Add a node's files to pasted output, and follow the advice of the finding about those files.
+
+        The simulated shell cannot run ``ovnswap collect``, so pasted output takes the place of the cluster file.
+        """
+        _, script, _ = commands
+        previous, self.text, self.is_live = self.text, self.environment.folder / "cluster.txt", False
+        self.text.write_text(self.environment.capture_output() + self.capture(script.removesuffix(" >>cluster.txt")))
+        findings = json.loads(self.read("status", "-o", "json").out)["findings"]
+        finding = next(item for item in findings if item["id"] in ("LAST-COPY", "FILES"))
+        self.note(f"status with the node's files: {finding['id']}: {finding['seen']}")
+        if finding["commands"] == commands:
+            raise Stuck("repeated-request", finding["todo"])
+        has_acted = self.follow(Advice(finding["todo"], finding["commands"], finding["id"]), depth + 1)
+        self.text = previous
+        return has_acted
+
+    def is_running_cluster_empty(self, node: str) -> bool:
+        """Return whether a leader has none of the rows on ``node``. An operator would notice that they are missing."""
+        lab = self.environment.lab
+        for database, disk in lab.machines.require_machine(node).disks.items():
+            stored, leader = set(database_files.rows([disk])), lab.view().leader(database)
+            if stored and leader is not None and stored.isdisjoint(lab.rows(database, leader[0]) or ()):
+                return True
+        return False
+
     def run(self) -> None:
         """Follow the advice until ``status`` reports no problem. Raise :class:`Stuck` if that is impossible."""
         advice_counts: Counter[tuple[object, ...]] = Counter()
@@ -234,6 +263,11 @@ class AdviceFollower:
 
         ``refused_command`` is the command whose refusal contained the advice, if any.
         """
+        if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
+            return self.compare_files(advice.commands, depth)
+        if (choice := DATA_CHOICE.search(advice.text)) and self.is_running_cluster_empty(choice["node"]):
+            self.outcome.requests.append("choose the authoritative copy")
+            return self.run_ovnswap(parse_command(choice["command"]), depth)
         first, *others = ALTERNATIVE_BOUNDARY.split(advice.text)
         is_conditional = any(option.startswith("if it is permanently lost") for option in others)
         if advice.commands and is_conditional and self.try_alternative(first, advice, depth, refused_command):

@@ -6,14 +6,16 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Report, health
 from harness.cluster.database_copy import is_foreign
 from harness.cluster.file_check import get_file_damage
+from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
+from harness.procedures.recover_errors import format_node_script
 from harness.procedures.steps import ScaleMonitor
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.clients import may_have_monitor
@@ -210,18 +212,39 @@ def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
         names = files[node.name].databases if node.name in files else ()
         if not names or node.address in members or node.address in view.node_ips:
             continue
-        has_leaders = all(view.leader(database) is not None for database in DATABASES)
-        there = [db for db in DATABASES if {db.file, db.header} & set(names)]
-        commands = [command for db in there for command in kubectl.set_files_aside(view, db, node.name)]
+        todo, commands = _advise_on_leftover_files(view, node.name, files[node.name])
         is_leftover = any(is_foreign(view, replace(copy, node=node.name)) for copy in files[node.name].copies)
         origin = "; the files belong to another Kubernetes cluster" if is_leftover else ""
         yield Observation(
             f"{node.name} is not a member but has leftover database files: {', '.join(names)}{origin}",
             "a server that starts with these files crash-loops or joins with a stale server ID",
-            f"move them aside before {node.name} runs ovn-central again (a plan to add the node does this for you)"
-            if has_leaders
-            else "keep the files until both databases have a leader, because they may be the last copy of the data",
-            tuple(dict.fromkeys(commands)) if has_leaders else (),
+            todo,
+            commands,
             tuple(f"{kubectl.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
             (node.address,),
         )
+
+
+def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) -> tuple[str, tuple[str, ...]]:
+    """Return the suggested fix for the leftover ``files`` on ``node``, and its commands.
+
+    A healthy cluster does not prove that the files are outdated, because members that lost their disks may have
+    bootstrapped it. Files that could not be read must therefore be compared first.
+    """
+    if any(view.leader(database) is None for database in DATABASES):
+        return "keep the files until both databases have a leader, because they may be the last copy of the data", ()
+    unread = {problem.name for problem in files.problems if problem.state is not FileState.DAMAGED}
+    if any(database.file in unread for database in DATABASES):
+        todo = (
+            "compare the files with the running cluster before you move them, because they may have rows that it "
+            f"lacks (a plan to add {node} does this for you). These commands are read-only"
+        )
+        return todo, (
+            "ovnswap collect | sh >cluster.txt",
+            f"{format_node_script(view, [node])} >>cluster.txt",
+            "ovnswap status cluster.txt",
+        )
+    present = [database for database in DATABASES if {database.file, database.header} & set(files.databases)]
+    commands = [command for database in present for command in kubectl.set_files_aside(view, database, node)]
+    todo = f"move them aside before {node} runs ovn-central again (a plan to add the node does this for you)"
+    return todo, tuple(dict.fromkeys(commands))
