@@ -96,9 +96,13 @@ def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions
         why = "a damaged database on a healthy node can be repaired in place; ovnswap status shows how"
         todo = f"to remove the node and add it again, run ovnswap apply remove {old}, then ovnswap apply add {old}"
         raise BadInput(f"{old} cannot replace itself", why=why, todo=todo)
-    if not _is_referenced(view, old_node) and (_is_fully_added(view, new_node) or not _is_referenced(view, new_node)):
-        error = NothingToDo if _is_fully_added(view, new_node) else BadInput
-        raise error(_describe_non_member(view, old_node), todo="run ovnswap status to list the members")
+    if not _is_referenced(view, old_node):
+        problem, todo = _describe_non_member(view, old_node), "run ovnswap status to list the members"
+        if _is_fully_added(view, new_node):
+            raise NothingToDo(problem, todo=todo)
+        if not _is_referenced(view, new_node):
+            # A recovery may have removed the old node during this replacement, which then cannot be resumed.
+            raise BadInput(problem, todo=f"{todo}; or, if it was already removed: ovnswap plan add {new_node.name}")
     _reject_existing_member(view, old_node, new_node, options)
     return _build_validated_plan(view, old_node, new_node, options)
 

@@ -155,6 +155,23 @@ def test_advice_starts_no_rollout_while_database_with_stale_member_elects_leader
     assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
 
 
+@pytest.mark.parametrize(
+    ("faults", "finding_id"), [("no-majority:2 node-ips:3", "LAST-COPY"), ("left-files:3", "FILES")]
+)
+def test_advice_compares_files_of_non_member_before_it_moves_them(faults: str, finding_id: str) -> None:
+    """The files are the only copy if the two members have bootstrapped empty databases, and are otherwise outdated."""
+    outcome = run_state(2, f"3+0@v1.13.15 {faults}")
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+    assert [event for event in outcome.events if f"status with the node's files: {finding_id}" in event]
+    assert any(" mv " in event for event in outcome.events) is (finding_id == "FILES")
+    assert len([event for event in outcome.events if event.endswith("has 4 of 4 earlier rows")]) == 2
+
+
+def test_advice_adds_new_node_if_recovery_has_removed_old_node_of_interrupted_replacement() -> None:
+    outcome = run_state(2026123001105)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+
+
 def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)
