@@ -148,10 +148,7 @@ class OvnTools:
                 "external_ids or options"
             )
         if args[0] == "backup":
-            timeout = float(options.get("timeout") or 10)
-            # A simulated file is always small, so our script picks the short timeout even for a large database.
-            timeout = 120.0 if timeout == SMALL_COPY_TIMEOUT else timeout
-            return await self._print_backup(call, database, args[1], timeout)
+            return await self._print_backup(call, database, args[1], float(options.get("timeout") or 10))
         await call.streams.read()
         server = self._machine.server(database)
         if server is None:
@@ -226,6 +223,9 @@ class OvnTools:
         if server is None or (rows := server.rows()) is None:
             return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
         if (size_model := self._machine.world.size_model) is not None:
+            # A simulated file is always small, so our script picks the short timeout even for a large database. It
+            # cannot fall back to the file, which has no Raft log in the format of ovsdb-server.
+            timeout = 120.0 if timeout == SMALL_COPY_TIMEOUT else timeout
             seconds = size_model.dump(server, database)
             await self._sleep(min(seconds, timeout))
             if seconds > timeout:

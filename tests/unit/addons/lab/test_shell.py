@@ -260,6 +260,14 @@ def test_appctl_times_out_on_paused_server(inside: CentralShell) -> None:
         server.unpause()
 
 
+def test_backup_of_paused_server_fails_after_requested_timeout() -> None:
+    with closing(executors.create("sim", ClusterSpec())) as cluster:
+        inside, started = CentralShell(cluster), cluster.now()
+        cluster.machines.find_by_name(inside.node).server(Database.NB).pause()
+        result = inside.sh("ovsdb-client --timeout=5 backup unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound")
+        assert (result.code, cluster.now() - started) == (142, pytest.approx(5, abs=1))
+
+
 def test_appctl_fails_if_paused_server_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(executors.create("sim", ClusterSpec())) as cluster:
         inside = CentralShell(cluster)
