@@ -249,7 +249,7 @@ class RemedyFinder:
         return self._restore_nodes_or_run_plan(check, tried)
 
     def _has_tried_repair(self, check: Check, tried: set[PlanRequest]) -> bool:
-        """Return whether the search started from a repair of the node in ``check``, so that waiting will not help."""
+        """Return whether the search has already considered a repair of a node in ``check``."""
         repaired = {request.node for request in tried if request.verb == PlanVerb.REPAIR}
         return any(self._view.name_at(host) in repaired for host in check.hosts)
 

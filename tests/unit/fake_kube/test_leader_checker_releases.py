@@ -33,6 +33,21 @@ def test_duplicate_leader_count_is_not_reset_by_failed_query(third: PeerObservat
     assert run_checker("v1.15.24", [RIVAL, RIVAL, third, RIVAL], 21) is exits
 
 
+@pytest.mark.parametrize(("release", "is_logged"), [("v1.15.9", True), ("v1.15.24", False)])
+def test_checker_logs_removal_of_database_only_in_affected_release(release: str, is_logged: bool) -> None:
+    lab, profile, lines = Lab(), kube_ovn_profile(release), []
+    lab.cluster.add_node("only", "10.0.0.9", {})
+    install(lab.cluster, profile, ["only"], label=("test/role", "central"), clients=False)
+    lab.clock.run(60)
+    hooks = LeaderCheckerHooks(
+        ask_peers=lambda _pod, _db, done: done(PeerObservation("nb", servers=0)),
+        log=lambda _pod, line: lines.append(line),
+    )
+    LeaderChecker(lab.cluster, lambda _pod, done: done(LeaderFlags(True, False, False)), profile, hooks)
+    lab.clock.run(6)
+    assert any(line.startswith("removing db file /etc/ovn/ovnnb_db.db") for line in lines) is is_logged
+
+
 @pytest.mark.parametrize(("release", "polls"), [("v1.11.5", 2), ("v1.11.6", 6)])
 def test_poll_interval_depends_on_release(release: str, polls: int) -> None:
     lab, profile, polled = Lab(), kube_ovn_profile(release), []
