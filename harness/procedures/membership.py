@@ -92,7 +92,7 @@ def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.replace`, without searching for fixes if it is blocked."""
     old_node, new_node = lookup.find_old_node(view, old), lookup.find_node(view, new)
-    if old_node.name == new_node.name:
+    if old_node.name == new_node.name and _is_referenced(view, old_node):
         why = "a damaged database on a healthy node can be repaired in place; ovnswap status shows how"
         todo = f"to remove the node and add it again, run ovnswap apply remove {old}, then ovnswap apply add {old}"
         raise BadInput(f"{old} cannot replace itself", why=why, todo=todo)

@@ -93,7 +93,7 @@ def explain_missing_copy(
 
 
 def _describe_missing_copy(missing: Sequence[Database]) -> str:
-    return f"no copy of {_join_with_and(missing)} found on any reachable node"
+    return f"no copy of {_join_with_and(missing)} found on any reachable member"
 
 
 def _explain_reachable_lost_nodes(databases: str, nodes: Sequence[Node], lost_nodes: tuple[str, ...]) -> BadInput:
@@ -128,8 +128,9 @@ def _explain_lost_data(
         (node, database) for node in ready for database in missing if _is_unread(view, node, database, inspect_files)
     ]
     if not unread:
-        former = "a former member may still have files; use --copy NODE to check it"
-        return BadInput(_describe_missing_copy(missing), why=former, todo=tag(todo, Advice.NO_COPY))
+        todo = f"if a former member still has database files: ovnswap plan recover --copy NODE; otherwise, {todo}"
+        why = "only the members' nodes were searched"
+        return BadInput(_describe_missing_copy(missing), why=why, todo=tag(todo, Advice.NO_COPY))
     commands = "; ".join(
         format_container_command(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}")
         for node, db in unread

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster import DATABASES, ClusterView, DatabaseCopy, Fact, NodeFiles
+from harness.cluster import DATABASES, ClusterView, DatabaseCopy, Fact, NodeFiles, health
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file, parse_reading
 
@@ -100,14 +100,16 @@ def combine_files(
 
 
 def _find_unread(view: ClusterView, listing: NodeFiles) -> Iterator[FileProblem]:
-    """Yield a problem for each file in the directory ``listing`` that a recovery needs, but whose content is unknown.
+    """Yield a problem for each file in the directory ``listing`` that may be needed, but whose content is unknown.
 
-    This applies to the files of a database without a leader. Without these problems, the files would seem to have no
-    data.
+    This applies to the files of a database without a leader, and to those of a former member. Without these problems,
+    the files would seem to have no data.
     """
+    node = view.node(listing.node)
+    is_former_member = node is not None and node.address not in {*view.node_ips, *health.all_member_hosts(view)}
     for database in DATABASES:
         is_running = listing.node in dict(view.statuses(database))
-        for name in (listing.names or ()) if view.leader(database) is None else ():
+        for name in (listing.names or ()) if is_former_member or view.leader(database) is None else ():
             if name.startswith(database.file) and not (is_running and name == database.file):
                 yield FileProblem(name, FileState.DEFERRED, "a directory listing does not show the content")
 

@@ -53,7 +53,7 @@ def test_recover_is_refused_during_election_with_all_members_up() -> None:
 def test_recover_advises_labeling_node_first_if_no_copy_or_labeled_node_exists() -> None:
     view = healthy(3).set_env("ovn-central", "NODE_IPS", "192.0.2.7").view()
     bare = replace(view, nodes=tuple(replace(node, labels={}) for node in view.nodes), pods=(), reports=())
-    with pytest.raises(BadInput, match=r"-> [^;]*kubectl label node.*ovnswap plan restore FILE"):
+    with pytest.raises(BadInput, match=r"empty databases: [^;]*kubectl label node.*ovnswap plan restore FILE"):
         build_plan(PlanRequest("guarded", "recover", "", gone=("192.0.2.7",)), bare, lambda node: NodeFiles(node, ()))
 
 
