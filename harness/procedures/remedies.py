@@ -273,11 +273,14 @@ class RemedyFinder:
         commands = node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
         if not commands:
             return None
+        advice = RECONCILE_ADVICE
         if any("NODE_IPS" in line for line in commands):
+            if any(self._view.leader(db) and len(health.members(self._view, db)) < 3 for db in DATABASES):
+                advice += " (with fewer than three members, writes stop while a pod restarts)"
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
-        return Remedy(f"{RECONCILE_ADVICE}{self._suggest_completion(check)}", commands)
+        return Remedy(f"{advice}{self._suggest_completion(check)}", commands)
 
     def _restore_nodes_or_run_plan(self, check: Check, tried: set[PlanRequest]) -> Remedy:
         """Suggest starting the nodes or restoring their addresses if that applies, and a plan as the alternative."""

@@ -80,6 +80,15 @@ def test_spare_named_spare1_is_not_mistaken_for_placeholder_in_advice() -> None:
     assert diagnose(cluster.view())[0].todo.endswith(f"ovnswap plan replace {C} --with spare1")
 
 
+@pytest.mark.parametrize(("members", "is_announced"), [(2, True), (3, False)])
+def test_advice_to_change_node_ips_announces_stall_only_in_small_cluster(members: int, is_announced: bool) -> None:
+    cluster = healthy(members)
+    cluster.set_env("ovn-central", "NODE_IPS", ",".join([*cluster.view().node_ips, "172.18.0.99"]))
+    finding = diagnose(cluster.view())[0]
+    assert any("NODE_IPS=" in command for command in finding.commands)
+    assert ("writes stop" in finding.todo) is is_announced
+
+
 def test_advice_fixes_node_ips_before_plan_that_depends_on_it() -> None:
     """The stale member cannot be kicked while another member is down, and that member is missing from NODE_IPS."""
     cluster = healthy(5).ghost(next(iter(healthy(5).raft)), B).crash(C)
