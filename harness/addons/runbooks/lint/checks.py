@@ -11,6 +11,7 @@ from harness.addons.runbooks.lint.base import REPAIR, LintContext, LintProblems
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Forecast
+from harness.cluster.names import CONTROLLER
 from harness.cluster.placement import is_reserved
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps
@@ -339,8 +340,9 @@ def check_client_rollouts_awaited(context: LintContext) -> LintProblems:
 
 
 def check_clients_restart_gradually(context: LintContext) -> LintProblems:
+    """Find clients whose pods are all deleted. kube-ovn-controller is exempt, because its rollout does the same."""
     for _, line, step in context.find_steps(steps.DeletePods):
-        if step.app != CENTRAL:
+        if step.app not in (CENTRAL, CONTROLLER):
             yield line, f"all pods with the label app={step.app} are deleted at the same time"
 
 

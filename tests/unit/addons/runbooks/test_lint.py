@@ -190,6 +190,14 @@ def test_lint_reports_every_workload_with_outdated_ovn_db_ips() -> None:
     assert [mentions(seen, "OVN_DB_IPS", "deployment/ovn-ic-controller") for seen in forgotten] == [True]
 
 
+def test_exported_addition_that_restarts_controller_passes_strict_lint(tmp_path: Path) -> None:
+    path, release = tmp_path / "add.md", ("--kube-ovn", "v1.16.4")
+    assert ovnswap("plan", "add", D, "--backend", "sim", *release, "-f", str(path)).exit_code == 0
+    assert "kubectl delete pod -n kube-system -lapp=kube-ovn-controller" in path.read_text()
+    result = ovnswap("lint", str(path), "--strict", *release)
+    assert result.exit_code == 0, result.output
+
+
 @pytest.mark.parametrize("page", PAGES)
 def test_lint_reports_known_hazards_of_documented_procedure(page: str) -> None:
     view = healthy(3, 1).view()
