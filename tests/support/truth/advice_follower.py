@@ -210,7 +210,8 @@ class AdviceFollower:
         """
         _, script, _ = commands
         previous, self.text, self.is_live = self.text, self.environment.folder / "cluster.txt", False
-        self.text.write_text(self.environment.capture_output() + self.capture(script.removesuffix(" >>cluster.txt")))
+        collected = self.environment.capture_output() + self.environment.capture_directories()
+        self.text.write_text(collected + self.capture(script.removesuffix(" >>cluster.txt")))
         findings = json.loads(self.read("status", "-o", "json").out)["findings"]
         finding = next(item for item in findings if item["id"] in ("LAST-COPY", "FILES"))
         self.note(f"status with the node's files: {finding['id']}: {finding['seen']}")

@@ -219,6 +219,15 @@ class CliEnvironment:
         commands += [f"kubectl ko {db} status" for db in DATABASES if find_leader_pod(view, db) is not None]
         return "".join(f"$ {line}\n{capturer.capture(line).text}" for line in commands)
 
+    def capture_directories(self) -> str:
+        """Return a listing of the database directory of each Ready ovn-central pod, as ``ovnswap collect`` does."""
+        executor = self._connect()
+        listings = (executor.files(pod.node) for pod in executor.view().pods_of(CENTRAL) if pod.ready)
+        return "".join(
+            f"$ ssh {files.node} ls /etc/origin/ovn\n" + "".join(f"{name}\n" for name in files.names)
+            for files in listings
+        )
+
     def run_until_killed(self, step: int, *arguments: str) -> bool:
         """Run a command and kill it when ``step`` starts. Return False if it finished before that step."""
         before, change_output.create_reporter = change_output.create_reporter, lambda *_: Killer(step)
