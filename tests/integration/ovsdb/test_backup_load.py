@@ -116,10 +116,14 @@ def test_backup_of_incomplete_file_asks_server_only_if_allowed(servers, tmp_path
     assert saved_rows(path) == served_rows(follower)
 
 
-def test_backup_copies_file_if_uncommitted_entry_blocks_reads(servers, tmp_path):
+@pytest.mark.parametrize("is_large", [False, True], ids=["small", "large"])
+def test_backup_copies_file_if_uncommitted_entry_blocks_reads(is_large, servers, tmp_path):
     """A leader that loses its followers during a write never responds to another transaction."""
     leader, *followers = servers
     insert(servers, "committed")
+    if is_large:
+        make_large(servers)
+    committed = set(served_rows(leader))
     for timer in (1000, 2000, 4000, 8000):  # The leader must still accept a write after its followers have stopped.
         leader.control("cluster/change-election-timer", DATABASE, str(timer))
         line = f"Election timer: {timer}\n"
@@ -133,7 +137,7 @@ def test_backup_copies_file_if_uncommitted_entry_blocks_reads(servers, tmp_path)
     for back_up in list_routes(leader, path):
         path.unlink(missing_ok=True)
         back_up()
-        assert set(saved_rows(path)) == {"committed", "uncommitted"}
+        assert set(saved_rows(path)) == {*committed, "uncommitted"}
 
 
 def test_exported_backup_asks_server_without_quorum_if_its_file_is_damaged(servers, tmp_path):
