@@ -7,7 +7,7 @@ without checks.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
@@ -279,7 +279,7 @@ def _build_steps(
     is_resumed: bool,
 ) -> Iterator[Step]:
     name, host = node.name, node.address
-    members = [database for database in damage.databases if find_stale_entries(view, database, host)]
+    members = _find_databases_with_old_servers(view, node, damage.databases)
     foreign = [database for database in damage.needs_rejoin if _is_in_other_cluster(view, database, node)]
     damaged = _find_damaged_storage(view, node)
     monitor, replicas = view.workload(MONITOR), _original_monitor_replicas(view)
@@ -287,13 +287,16 @@ def _build_steps(
         yield ScaleMonitor(0)
     if unresponsive := _find_unresponsive_members(damage, members, responding=(*foreign, *damaged)):
         yield AwaitReturn(name, host, _to_names(unresponsive))
-    yield from _back_up_foreign_copies(node, foreign, files)
     # If the node runs a server of a second cluster, stop it first. Clients write to it, and from Kube-OVN v1.14.21,
     # two leaders that detect each other terminate their pods. Stopping it means removing the node's label, so the
     # label must be known and used only for ovn-central.
-    if stops_server := bool(foreign) and _has_dedicated_label(view) and not stalled:
-        yield from (Unlabel(name, view.label[0]), DeletePod(name, host), AwaitInOrder((host, *down)))
-    yield from _kick_servers(view, node, members, down, stalled)
+    stops_server = bool(foreign) and _has_dedicated_label(view) and not stalled
+    foreign_backups = _back_up_foreign_copies(node, foreign, files)
+    if stops_server:
+        yield from _stop_and_kick_servers(view, node, damage, down, foreign_backups)
+    else:
+        yield from foreign_backups
+        yield from _kick_servers(view, node, [db for db in DATABASES if db not in stalled], down)
     # A member without the label may be healthy and only lack a pod, so a new repair is refused. An interrupted repair
     # must continue instead, because restoring the label first would restart the second cluster that it has stopped.
     is_started = is_resumed or not {*damage.needs_rejoin} <= {*members}
@@ -306,6 +309,11 @@ def _build_steps(
     # Also restore the replica count of kube-ovn-monitor if an interrupted repair has stopped it.
     if stops_monitor or (monitor is not None and monitor.replicas != replicas):
         yield ScaleMonitor(replicas)
+
+
+def _find_databases_with_old_servers(view: ClusterView, node: Node, databases: Sequence[Database]) -> list[Database]:
+    """Return those ``databases`` that list a server on ``node`` which must be kicked."""
+    return [database for database in databases if find_stale_entries(view, database, node.address)]
 
 
 def _find_damaged_storage(view: ClusterView, node: Node) -> list[Database]:
@@ -327,12 +335,26 @@ def _back_up_foreign_copies(node: Node, foreign: list[Database], files: Files) -
     return [Backup(database, node.name) for database in foreign if names is None or database.file in names]
 
 
-def _kick_servers(
-    view: ClusterView, node: Node, databases: list[Database], down: tuple[str, ...], stalled: tuple[Database, ...]
+def _stop_and_kick_servers(
+    view: ClusterView, node: Node, damage: MemberDamage, down: tuple[str, ...], foreign_backups: list[Step]
 ) -> Iterator[Step]:
-    """Yield the steps that back up the running databases and kick the old servers of ``node`` from ``databases``."""
-    yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
-    yield from (RemoveStale(database, node.name, node.address, down) for database in databases)
+    """Yield the steps that stop the pod on ``node``, which serves a second cluster, and kick its old servers."""
+    # Stopping the pod also stops the healthy server of the other database. A stale server ID raises that database's
+    # quorum size, so kick it while the healthy server still runs.
+    yield from _kick_servers(view, node, damage.with_stale_member, down)
+    yield from foreign_backups
+    yield from (Unlabel(node.name, view.label[0]), DeletePod(node.name, node.address))
+    yield AwaitInOrder((node.address, *down))
+    yield from _kick_servers(view, node, [db for db in DATABASES if db not in damage.with_stale_member], down)
+
+
+def _kick_servers(
+    view: ClusterView, node: Node, databases: Sequence[Database], down: tuple[str, ...]
+) -> Iterator[Step]:
+    """Yield the steps that back up those ``databases`` that have a leader, and kick the old servers of ``node``."""
+    yield from (Backup(database) for database in databases if view.leader(database) is not None)
+    for database in _find_databases_with_old_servers(view, node, databases):
+        yield RemoveStale(database, node.name, node.address, down)
 
 
 def _rejoin_with_central_stopped(

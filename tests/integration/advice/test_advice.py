@@ -172,6 +172,13 @@ def test_advice_adds_new_node_if_recovery_has_removed_old_node_of_interrupted_re
     assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
 
 
+def test_advice_repairs_member_with_second_cluster_of_sb_and_stale_id_in_nb() -> None:
+    """nb has four voters on three nodes, so it loses quorum if the pod stops before the stale ID is kicked."""
+    outcome = run_state(2026123100389)
+    assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
+    assert [event for event in outcome.events if "apply repair kube-ovn-control-plane2 -> 0" in event]
+
+
 def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     """One pod has a NODE_IPS without its own address, and another member's node is lost."""
     outcome = run_state(70435)

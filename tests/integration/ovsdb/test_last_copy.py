@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.cluster import DATABASES, Database, health
+from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
@@ -119,6 +119,27 @@ def test_rows_written_to_accidental_second_cluster_are_kept_in_file(lab) -> None
     lab.wait(lambda: is_healthy(lab), TIMEOUT, "a healthy cluster")
     wait_for_rows(lab, old)
     assert any(new <= rows for rows in lab.rows_aside(NB, frozenset({cluster})).values())
+
+
+def test_repair_keeps_quorum_of_nb_with_stale_id_while_it_stops_second_cluster_of_sb(lab) -> None:
+    """B rejoins nb with a new ID, so nb has four voters on three nodes. B also has a separate cluster of sb."""
+    rows = write_rows(lab)
+    lab.scale(CENTRAL, 0)
+    lab.wait(lambda: not lab.view().pods_of(CENTRAL) or None, TIMEOUT, "no pods")
+    assert lab.remove_directory(B, (NB.file,)).ok
+    assert lab.found_cluster(Database.SB, B).ok
+    lab.scale(CENTRAL, 3)
+
+    def find_allowed_repair():
+        view = lab.view()
+        if {"second-cluster", "GHOST"} <= {check.id for check in diagnose(view)}:
+            plan = build_plan(PlanRequest("guarded", "repair", B), view, lab.files)
+            return None if plan.refusals else plan
+        return None
+
+    run(lab, lab.wait(find_allowed_repair, TIMEOUT, "a repair that passes its checks"))
+    lab.wait(lambda: is_healthy(lab), TIMEOUT, "a healthy cluster")
+    wait_for_rows(lab, rows)
 
 
 @pytest.mark.real_ovsdb
