@@ -123,12 +123,13 @@ def _explain_lost_data(
     view: ClusterView, missing: Sequence[Database], ready: Sequence[Node], inspect_files: FileInspector
 ) -> BadInput:
     """Return the error for databases of which no ``ready`` node has a readable copy, so that a backup is needed."""
-    todo = _advise_restoring_backup(view, missing, [node for node in ready if node in view.labelled()])
+    from_backup = _advise_restoring_backup(view, missing, [node for node in ready if node in view.labelled()])
+    from_former_member = "if a former member still has database files: ovnswap plan recover --copy NODE"
+    todo = f"{from_former_member}; otherwise, {from_backup}"
     unread = [
         (node, database) for node in ready for database in missing if _is_unread(view, node, database, inspect_files)
     ]
     if not unread:
-        todo = f"if a former member still has database files: ovnswap plan recover --copy NODE; otherwise, {todo}"
         why = "only the members' nodes were searched"
         return BadInput(_describe_missing_copy(missing), why=why, todo=tag(todo, Advice.NO_COPY))
     commands = "; ".join(
@@ -137,7 +138,7 @@ def _explain_lost_data(
         if not view.from_input and db.file not in _list_damaged_files(inspect_files, node)
     )
     if commands:
-        todo = f"check the files: {commands}; if they cannot be repaired, {todo}"
+        todo = f"check the files: {commands}; {from_former_member}; if no file is usable, {from_backup}"
     files = _join_with_and(f"{db.file} on {node.name}" for node, db in unread)
     return BadInput(
         f"no copy of {_join_with_and(missing)} could be read from {files}",

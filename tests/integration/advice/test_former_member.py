@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import random
+import re
 from pathlib import Path
 
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES, Versions
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from tests.support.truth.console import run_on_node
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
@@ -16,6 +18,7 @@ from tests.support.truth.faults import left_files
 
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 FIRST, SECOND, FORMER = SPEC.node_names()[:3]
+YES = ("--yes", "--no-write-probe")
 
 
 @pytest.fixture
@@ -29,26 +32,53 @@ def environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> CliEnvironme
     return environment
 
 
-def test_directory_listing_leads_to_comparison_instead_of_moving_files(environment: CliEnvironment) -> None:
+def diagnose_with_listing(environment: CliEnvironment) -> dict[str, dict]:
+    """Return the findings, by ID, for pasted output that includes a listing of the former member's directory."""
     path, listing = environment.folder / "cluster.txt", run_on_node(environment.lab, FORMER, "ls /etc/origin/ovn").out
     path.write_text(f"{environment.capture_output()}$ ssh {FORMER} ls /etc/origin/ovn\n{listing}")
     findings = json.loads(environment.run_cli("status", str(path), "-o", "json").out)["findings"]
-    (commands,) = ("\n".join(finding["commands"]) for finding in findings if finding["id"] == "FILES")
+    return {finding["id"]: finding for finding in findings}
+
+
+def test_directory_listing_leads_to_comparison_instead_of_moving_files(environment: CliEnvironment) -> None:
+    commands = "\n".join(diagnose_with_listing(environment)["FILES"]["commands"])
     assert "ovnswap collect --node-files" in commands
     assert " mv " not in commands
 
 
-def test_recovery_from_former_member_is_suggested_before_empty_databases(environment: CliEnvironment) -> None:
+def test_advice_keeps_rows_of_single_member_if_listed_files_are_outdated(environment: CliEnvironment) -> None:
+    lab = environment.lab
+    assert environment.run_cli("apply", "remove", SECOND, "--accept-stall", *YES).code == 0
+    client = lab.client()
+    client.start(sparing=True)
+    lab.sleep(30.0)
+    client.stop()
+    rows = {database: lab.rows(database, FIRST) for database in DATABASES}
+    assert all(rows.values())
+    advice = diagnose_with_listing(environment)["LAST-COPY"]["todo"]
+    compare, keep = re.findall(r"ovnswap (apply recover [^.]+)", advice)
+    assert keep in environment.run_cli(*compare.split(), *YES).err
+    assert environment.run_cli(*keep.split(), *YES).code == 0
+    assert not {"LAST-COPY", "FILES"} & set(diagnose_with_listing(environment))
+    assert all(rows[database] <= lab.rows(database, FIRST) for database in DATABASES)
+
+
+@pytest.mark.parametrize(
+    "faults", [[FaultKind.WIPE], [FaultKind.NB_DAMAGED, FaultKind.SB_DAMAGED]], ids=["no files", "damaged files"]
+)
+def test_recovery_from_former_member_is_suggested_before_empty_databases(
+    environment: CliEnvironment, faults: list[FaultKind]
+) -> None:
     lab = environment.lab
     rows = {database: lab.rows(database, FIRST) for database in DATABASES}
     assert all(rows.values())
     lab.scale(CENTRAL, 0)
     lab.sleep(60.0)
-    for node in (FIRST, SECOND):
-        assert run_on_node(lab, node, "rm /etc/origin/ovn/ovn*").code == 0
-    advice = environment.run_cli("plan", "recover").err.partition(" -> ")[2]
+    for kind in faults:
+        lab.inject(Fault(kind, (FIRST, SECOND)))
+    advice = environment.run_cli("apply", "recover", *YES).err.partition(" -> ")[2]
     assert advice.index("ovnswap plan recover --copy NODE") < advice.index("bootstrap empty databases")
-    result = environment.run_cli("apply", "recover", "--copy", FORMER, "--yes", "--no-write-probe")
+    result = environment.run_cli("apply", "recover", "--copy", FORMER, *YES)
     assert result.code == 0, result.err
     assert all(rows[database] <= lab.rows(database, FORMER) for database in DATABASES)
 

@@ -237,7 +237,8 @@ def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) ->
     if any(database.file in unread for database in DATABASES):
         todo = (
             "compare the files with the running cluster before you move them, because they may have rows that it "
-            f"lacks (a plan to add {node} does this for you). These commands are read-only"
+            f"lacks (a plan to add {node} does this for you). These commands do not change the cluster. They use "
+            "kubectl's current context, and overwrite cluster.txt"
         )
         return todo, (
             "ovnswap collect | sh >cluster.txt",
