@@ -25,7 +25,8 @@ pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(7200)]
 
 MAX_RUNS = 25
 ACCEPT = "--accept-stall"
-RESTORE_ADVICE = re.compile(r"restore its pod and rerun [^(]*\(run: (kubectl [^)]*)\)")
+RESTORE_ADVICE = re.compile(r"\(run: (kubectl label node [^)]*)\)")
+"""The commands in a refusal that bring back the old node's pod. Several checks suggest them, in different words."""
 NOTHING_LEFT = re.compile(r"is not an ovn-central member|is already an ovn-central member")
 STOPS = (ExitCode.FAILED, ExitCode.REFUSED, ExitCode.NEEDS_ATTENTION, ExitCode.INCONCLUSIVE)
 """The exit codes that a fault may cause. They exclude internal errors, usage errors and a stale lock."""

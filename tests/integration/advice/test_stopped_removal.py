@@ -1,0 +1,49 @@
+"""The advice for a removal that stopped because the old node rebooted after it had lost its label."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import CENTRAL, DATABASES, Versions, health
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.errors import ExitCode
+from tests.support.truth.console import run_command
+from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
+
+SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
+OLD, _, OTHER = SPEC.node_names()[:3]
+FIRST_ROLL_STEP = 9
+REMOVE = ("apply", "remove", OLD, "--yes", "--no-write-probe")
+
+
+@pytest.mark.parametrize(("is_pod_deleted", "check_id"), [(True, "Q-ROLL"), (False, "NO-ORDER")])
+def test_commands_in_refusal_restore_old_member_and_let_removal_finish(
+    is_pod_deleted: bool, check_id: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The rollout creates a Pending pod with the new template. It can start only if another member's pod is deleted."""
+    environment = CliEnvironment(SPEC, 1, tmp_path, monkeypatch)
+    lab = environment.lab
+    assert environment.run_until_killed(FIRST_ROLL_STEP, "apply", "remove", OLD)
+    for kind in (FaultKind.NODE_DOWN, FaultKind.NODE_UP):
+        lab.inject(Fault(kind, (OLD,)))
+        lab.sleep(30.0)
+    assert run_command(lab, f"kubectl rollout resume deployment/{CENTRAL} -n kube-system").code == 0
+    lab.sleep(5.0)
+    assert run_command(lab, f"kubectl rollout pause deployment/{CENTRAL} -n kube-system").code == 0
+    if is_pod_deleted:
+        lab.delete_pod(lab.view().central_pod(OTHER).name)
+    lab.sleep(90.0)
+
+    refusal = environment.run_cli(*REMOVE)
+    assert (refusal.code, f"nothing was changed: {check_id}" in refusal.err) == (ExitCode.REFUSED, True), refusal.err
+    for command in re.search(r"\(run: (kubectl [^)]*)\)", refusal.err)[1].split("; "):
+        assert run_command(lab, command).code == 0
+    for _ in range(200):
+        lab.sleep(1.0)
+        assert all(len(health.running_hosts(lab.view(), database)) >= 2 for database in DATABASES)
+    result = environment.run_cli(*REMOVE)
+    assert (result.code, environment.problems()) == (ExitCode.OK, []), result.err
