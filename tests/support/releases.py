@@ -38,6 +38,7 @@ PLANS = {
     "10adf100": {},
     "ea76eb52": {},
     "8a8cce71": {},
+    "c5d3f6db": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
