@@ -35,8 +35,8 @@ def start_member(view: ClusterView, node: Node, replicas: int) -> list[Step]:
 
 def update_clients(view: ClusterView, addresses: tuple[str, ...]) -> list[Step]:
     """Return the steps that point the clients to a new cluster. Deployments restart even if their addresses stay."""
-    *clients, end = build_client_updates(view, addresses)
-    return [*clients, *restart_write_clients(view, addresses), end]
+    # The restarts come first, because a DaemonSet can roll for hours.
+    return [*restart_write_clients(view, addresses), *build_client_updates(view, addresses)]
 
 
 def restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iterator[Step]:

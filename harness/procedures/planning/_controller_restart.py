@@ -28,8 +28,16 @@ def add_controller_restart(view: ClusterView, plan: Plan) -> Plan:
     if not _needs_restart(plan.steps, split_list(controller.env.get("OVN_DB_IPS", ""))):
         return plan
     position = len(plan.steps) - isinstance(plan.steps[-1], steps.ConfirmEnd)
+    # A DaemonSet can roll for hours, and new pods need the controller in the meantime.
+    while _is_daemonset_update(plan.steps[position - 1]):
+        position -= 1
     restart = (steps.RestartWriter(controller.app), steps.AwaitClients(CONTROLLER))
     return replace(plan, steps=(*plan.steps[:position], *restart, *plan.steps[position:]))
+
+
+def _is_daemonset_update(step: Step) -> bool:
+    """Return whether ``step`` sets the addresses of a DaemonSet or waits for its pods."""
+    return isinstance(step, steps.RestartOutdated) or (isinstance(step, steps.SetEnv) and step.kind == "DaemonSet")
 
 
 def _needs_restart(plan_steps: Sequence[Step], addresses: tuple[str, ...]) -> bool:
