@@ -45,7 +45,7 @@ BATCH_DIVISOR = 50
 """Divisor for the default batch size of DaemonSet pod restarts.
 
 One node in this many restarts its pod at a time. Small clusters therefore restart one pod at a time, and a cluster of
-any size finishes within about half an hour.
+any size finishes within about half an hour. A DaemonSet that rolls by itself sets its own pace.
 """
 
 

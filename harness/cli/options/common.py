@@ -315,8 +315,8 @@ procedure_options = combine_options(
         "agents_at_once",
         type=click.IntRange(1, 10_000),
         metavar="N",
-        help="Restart ovs-ovn pods on N nodes at a time. Applies if the DaemonSet does not roll out automatically "
-        "(Kube-OVN before v1.12.1). Default: 2% of the nodes.",
+        help="Delete N ovs-ovn pods at a time if Kubernetes does not replace them: with OnDelete, or without maxSurge "
+        "while a node is down. No effect on a DaemonSet with maxSurge. Default: 2% of the nodes.",
     ),
 )
 """The options that select and configure the procedure."""

@@ -16,9 +16,11 @@ stale() (
     [ -n "$rows" ] ||
     [ "$(k get "$1" -o 'jsonpath={.status.desiredNumberScheduled}')" = 0 ] ||
     query_failed "error: failed to list any pod with the label app=$app"
-  echo "$rows" |
-    awk -F'|' -v live="$live" -v new="$new" -v only="$2" -v kind="$1" '
-      $2 == "" || index(live, " " $2 " ") == 0 { next }
+  # The node names of a large cluster would exceed the size of an argument.
+  { echo "$live" | tr ' ' '\n'; echo "$rows"; } |
+    awk -F'|' -v new="$new" -v only="$2" -v kind="$1" '
+      NF == 1 { live[$1] = 1 }
+      $2 == "" || live[$2] != 1 { next }
       { scheduled++ }
       $5 "" != new "" && $3 == "" { print $1 " has old OVN_DB_IPS"; next }
       only == "" && ($4 != "True" || $3) { print $1 " is not Ready" }
@@ -30,15 +32,44 @@ stale() (
 
 wait_clients() { until_so 600 "$1" stale "deployment/$1"; }
 
+# await_surge DAEMONSET: wait until Kubernetes has replaced the pods on Ready
+# nodes. That can take hours, so the timeout restarts with each replaced pod.
+# Listing the pods is expensive, so poll less often while many are outdated.
+await_surge() (
+  left=900 count=0 pause=3
+  while [ "$left" -gt 0 ]; do
+    if outdated=$(stale "daemonset/$1" old); then
+      [ -n "$outdated" ] || exit 0
+      before=$count count=$(echo "$outdated" | grep -c .)
+      [ "$count" = "$before" ] || say "  waiting for $1: $count outdated"
+      [ "$count" -ge "$before" ] || left=900
+      pause=$((count * 3))
+      [ "$pause" -le 300 ] || pause=300
+    fi
+    sleep "$pause"
+    left=$((left - pause))
+  done
+  fail "the rollout of $1 has stalled ($(echo "$outdated" | head -n 1)) ->" \
+    'fix the new pod that is not Ready. If its node is NotReady, you can' \
+    'instead delete the old pod on that node'
+)
+
 # restart_agents DAEMONSET COUNT: wait for the rollout. If the DaemonSet cannot
-# finish it alone, delete its outdated pods, COUNT at a time.
+# finish it alone, delete its outdated pods, COUNT at a time. Never delete the
+# pods of a surging DaemonSet, because they hand over their flows.
 restart_agents() (
-  how=$(k get daemonset "$1" -o 'jsonpath={.spec.updateStrategy.type}')
+  at=.spec.updateStrategy
+  how=$(k get daemonset "$1" \
+    -o "jsonpath={$at.type}/{$at.rollingUpdate.maxSurge}") ||
+    fail "failed to read the update strategy of $1"
   down=$(kubectl get node --no-headers | awk '$2 ~ /^NotReady/ { print $1 }')
   [ -z "$down" ] || say "  Skipping nodes that are NotReady: $down"
-  if [ "$how" != OnDelete ] && [ -z "$down" ]; then
-    k rollout status "daemonset/$1" || exit
-  fi
+  case $how in
+    RollingUpdate/[1-9]*)
+      await_surge "$1" && until_so 300 "$1" stale "daemonset/$1"
+      exit ;;
+    RollingUpdate*) [ -n "$down" ] || k rollout status "daemonset/$1" || exit ;;
+  esac
   before='' repeats=0
   while outdated=$(stale "daemonset/$1" old) || fail "$outdated"
     [ -n "$outdated" ]; do

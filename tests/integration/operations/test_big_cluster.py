@@ -73,7 +73,8 @@ def big(tmp_path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[str], L
 
 
 @pytest.mark.parametrize("dead", [False, True])
-def test_replace_lists_all_nodes_and_pods_only_once(big, dead: bool) -> None:
+def test_replace_lists_all_nodes_and_pods_again_only_if_node_is_down(big, dead: bool) -> None:
+    """While a node is down, the DaemonSet's status does not show that the rollout is complete on the other nodes."""
     cluster = big(ROLLING_UPDATE)
     if dead:
         cluster.lab.inject(Fault(FaultKind.NODE_DOWN, (f"{NODE}3",)))
@@ -81,7 +82,7 @@ def test_replace_lists_all_nodes_and_pods_only_once(big, dead: bool) -> None:
     real = cluster.real
     run(real, build_plan(PlanRequest("guarded", "replace", f"{NODE}3", f"{NODE}4"), real.view(), real.files))
     assert cluster.outdated_ovs_nodes() == []
-    assert cluster.lists == ["NodeList", "PodList"]
+    assert cluster.lists == ["NodeList", "PodList"] * (2 if dead else 1)
 
 
 def test_view_shows_current_state_of_members_labeled_nodes_and_inspected_spares(big) -> None:
