@@ -164,6 +164,8 @@ class DeploymentController(Watcher):
         if deployment.was_paused and not deployment.paused:
             deployment.last_progress_at = self._api.now()
         deployment.was_paused = deployment.paused
+        if (current := self.new_replicaset(deployment)) is not None:
+            current.min_ready_seconds = deployment.min_ready_seconds
         is_scaling = any(
             rs.desired != deployment.replicas for rs in self._owned_replicasets(deployment) if rs.replicas > 0
         )
@@ -211,16 +213,16 @@ class DeploymentController(Watcher):
             return
         total = new.replicas + sum(rs.replicas for rs in old)
         min_available = deployment.replicas - deployment.max_unavailable
-        max_scale_down = total - min_available - (new.replicas - self._count_available_pods(deployment, new))
+        max_scale_down = total - min_available - (new.replicas - self._count_available_pods(new))
         if max_scale_down <= 0:
             return
         for rs in old:
-            unavailable = rs.replicas - self._count_available_pods(deployment, rs)
+            unavailable = rs.replicas - self._count_available_pods(rs)
             scale_down = min(max_scale_down, unavailable)
             if scale_down > 0:
                 max_scale_down -= scale_down
                 self._resize(deployment, rs, rs.replicas - scale_down, is_rollout=True)
-        spare = sum(self._count_available_pods(deployment, rs) for rs in (new, *old)) - min_available
+        spare = sum(self._count_available_pods(rs) for rs in (new, *old)) - min_available
         for rs in old:
             scale_down = min(rs.replicas, max(0, spare))
             if scale_down > 0:
@@ -239,9 +241,7 @@ class DeploymentController(Watcher):
                 self._resize(deployment, only, deployment.replicas)
                 only.desired = deployment.replicas
             return
-        if new is not None and new.replicas == new.desired == deployment.replicas == self._count_available_pods(
-            deployment, new
-        ):
+        if new is not None and new.replicas == new.desired == deployment.replicas == self._count_available_pods(new):
             for rs in active:
                 if rs is not new:
                     self._resize(deployment, rs, 0)
@@ -284,6 +284,7 @@ class DeploymentController(Watcher):
         new = ReplicaSet(name, deployment.name, deployment.template, 0, now, 0, self._api.next_serial())
         size = self._allowed_new_size(deployment, 0)
         self._api.replicasets[name] = new
+        new.min_ready_seconds = deployment.min_ready_seconds
         new.desired, new.maximum = deployment.replicas, deployment.replicas + deployment.max_surge
         self._resize(deployment, new, size)
         return new
@@ -301,10 +302,10 @@ class DeploymentController(Watcher):
 
     # -- status -------------------------------------------------------------------------------------------------
 
-    def _count_available_pods(self, deployment: Deployment, rs: ReplicaSet) -> int:
+    def _count_available_pods(self, rs: ReplicaSet) -> int:
         now = self._api.now()
         pods = self._api.owned_pods(rs.name)
-        return sum(pod.active and pod.is_available(now, deployment.min_ready_seconds) for pod in pods)
+        return sum(pod.active and pod.is_available(now, rs.min_ready_seconds) for pod in pods)
 
     def _update_status(self, deployment: Deployment) -> None:
         now = self._api.now()
@@ -316,7 +317,7 @@ class DeploymentController(Watcher):
             current=len(pods),
             updated=sum(new is not None and pod.owner == new.name for pod in pods),
             ready=sum(pod.ready for pod in pods),
-            available=sum(pod.is_available(now, deployment.min_ready_seconds) for pod in pods),
+            available=sum(pod.is_available(now, owners[pod.owner].min_ready_seconds) for pod in pods),
         )
         before, deployment.status = deployment.status, status
         old_before, old_after = before.current - before.updated, status.current - status.updated
@@ -334,12 +335,13 @@ class DeploymentController(Watcher):
     def _write_status(self, deployment: Deployment, new: ReplicaSet | None) -> None:
         """Write the status and revision to the Deployment object if they have changed."""
         item, counts = deployment.item, deployment.status
+        requested = sum(rs.replicas for rs in self._owned_replicasets(deployment))
         numbers = {
             "replicas": counts.current,
             "updatedReplicas": counts.updated,
             "readyReplicas": counts.ready,
             "availableReplicas": counts.available,
-            "unavailableReplicas": max(0, deployment.replicas - counts.available),
+            "unavailableReplicas": max(0, requested - counts.available),
         }
         status: Object = {name: number for name, number in numbers.items() if number}
         status |= {
@@ -380,8 +382,11 @@ class DeploymentController(Watcher):
         pending = self._wakes.pop(deployment.name, None)
         if pending is not None:
             pending.cancel()
-        pods = (pod for pod in self._api.pods.values() if pod.controller == deployment.name)
-        wait = self._api.next_availability_time(pods, deployment.min_ready_seconds)
+        waits = [
+            self._api.next_availability_time(self._api.owned_pods(rs.name), rs.min_ready_seconds)
+            for rs in self._owned_replicasets(deployment)
+        ]
+        wait = min((seconds for seconds in waits if seconds is not None), default=None)
         if (
             wait is None
             and not deployment.paused

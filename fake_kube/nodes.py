@@ -67,7 +67,7 @@ class NodeController(Watcher):
         self.kubelets: dict[str, Kubelet] = {}
         self._machines: dict[str, Node] = {}
         self._pending: dict[str, Timer] = {}
-        self._evictions: dict[str, Timer] = {}
+        self._evictions: dict[str, list[Timer]] = {}
 
     def add(self, name: str, address: str, labels: Mapping[str, str]) -> None:
         """Register a running machine as its kubelet would, with ``labels`` in addition to the default labels."""
@@ -99,6 +99,7 @@ class NodeController(Watcher):
     def node_changed(self, node: Node, change: ChangeType) -> None:
         if change is ChangeType.ADDED:
             self._machines[node.name] = node
+            self._cancel_evictions(node)
             if node.name in self.kubelets:
                 self.kubelets[node.name].node = node
             else:
@@ -113,6 +114,8 @@ class NodeController(Watcher):
             return
         if change is ChangeType.BOUND:
             kubelet.on_pod_bound(pod)
+            if kubelet.node.name in self._evictions:
+                self._schedule_eviction(kubelet.node, [pod])
         elif change is ChangeType.DELETING:
             kubelet.on_pod_deleting(pod)
         elif change is ChangeType.REMOVED:
@@ -172,16 +175,12 @@ class NodeController(Watcher):
         effects: tuple[str, ...] = ("NoSchedule",)
         if any(CONTROL_PLANE_LABEL not in other.labels for other in self._api.nodes.values()):
             effects = ("NoSchedule", "NoExecute")
-            self._evictions[node.name] = self._api.call_later(
-                self._api.choose_delay("eviction"), partial(self._evict_pods, node)
-            )
+            self._schedule_eviction(node, self._api.pods_on(node.name))
         self._write_status(node, False, effects)
 
     def _mark_ready(self, node: Node, frozen: bool) -> None:
         self._api.record_event("NodeReady", node.name)
-        eviction = self._evictions.pop(node.name, None)
-        if eviction is not None:
-            eviction.cancel()
+        self._cancel_evictions(node)
         if node.name in self._api.nodes or frozen:
             self._write_status(node, True, (), has_booted=not frozen)
         else:  # The Node object was deleted, so the booting kubelet registers it again, without its former labels.
@@ -207,8 +206,18 @@ class NodeController(Watcher):
             node.read(item)
             self._api.notify_node_watchers(node, ChangeType.UPDATED)
 
-    def _evict_pods(self, node: Node) -> None:
-        for pod in self._api.pods_on(node.name):
+    def _schedule_eviction(self, node: Node, pods: list[Pod]) -> None:
+        timer = self._api.call_later(self._api.choose_delay("eviction"), partial(self._evict_pods, pods))
+        self._evictions.setdefault(node.name, []).append(timer)
+
+    def _cancel_evictions(self, node: Node) -> None:
+        for eviction in self._evictions.pop(node.name, ()):
+            eviction.cancel()
+
+    def _evict_pods(self, pods: list[Pod]) -> None:
+        for pod in pods:
+            if pod.name not in self._api.pods:
+                continue
             if pod.template.tolerance is not Tolerance.EVERYTHING and pod.phase is not Phase.FAILED:
                 self._api.delete_pod(pod, StopReason.NODE_LOST)
 

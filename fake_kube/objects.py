@@ -143,7 +143,7 @@ def uid(*parts: object) -> str:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadStatus:
-    """The pod counts in a workload's ``status``. Terminating and Failed pods are excluded.
+    """The pod counts in a workload's ``status``. A Deployment excludes terminating and Failed pods.
 
     ``desired`` is ``spec.replicas``, or the number of nodes that a DaemonSet should run on.
     """
@@ -159,8 +159,8 @@ class Node:
     """The controllers' view of a Node. ``item`` is the current object.
 
     ``ready`` is the condition in the API server. ``alive`` is whether the machine is actually running, which kubectl
-    cannot see. A ``tainted`` node accepts only pods that tolerate NoSchedule. An ``evicting`` node accepts only pods
-    that tolerate all taints.
+    cannot see. A ``tainted`` node accepts only pods that tolerate NoSchedule. An ``evicting`` node has a NoExecute
+    taint.
     """
 
     __slots__ = ("address", "alive", "evicting", "item", "labels", "name", "ready", "tainted", "unschedulable")
@@ -260,6 +260,7 @@ class ReplicaSet:
     ``desired`` and ``maximum`` record the Deployment's replica count at the last resize, without and with ``maxSurge``.
     Kubernetes keeps them in annotations and uses them for proportional scaling. ``revision`` is the rollout revision.
     ``is_rolled`` is true if a rollout made the last resize, and false if a change of the replica count did.
+    ``min_ready_seconds`` follows the Deployment's value only while the ReplicaSet has the current template.
     """
 
     name: str
@@ -272,6 +273,7 @@ class ReplicaSet:
     desired: int = 0
     maximum: int = 0
     is_rolled: bool = False
+    min_ready_seconds: float = 0
 
     @property
     def template_hash(self) -> str:

@@ -23,6 +23,8 @@ class KubernetesProfile:
             scheduler and DaemonSets then stop waiting for it.
         node_grace_period: The seconds without a heartbeat after which a node becomes NotReady
             (kubernetes/kubernetes#126287).
+        counts_unavailable_old_pods: A DaemonSet counts an outdated, unavailable pod against ``maxUnavailable`` when it
+            deletes that pod (kubernetes/kubernetes#123233, backported to 1.28.15, 1.29.10 and 1.30.6).
     """
 
     version: tuple[int, int]
@@ -33,6 +35,7 @@ class KubernetesProfile:
     keeps_ready: bool = False
     ends_deleted_pods: bool = False
     node_grace_period: float = ORIGINAL_NODE_GRACE_PERIOD
+    counts_unavailable_old_pods: bool = True
 
 
 def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
@@ -50,6 +53,7 @@ def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
         keeps_ready=version >= (1, 35),
         ends_deleted_pods=version >= (1, 27),
         node_grace_period=50.0 if version >= (1, 32) else ORIGINAL_NODE_GRACE_PERIOD,
+        counts_unavailable_old_pods=not (1, 21) <= version < (1, 28),
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from fake_kube.api import Api, ChangeType, Watcher
+from fake_kube.nodes import UNREACHABLE_TAINT
 from fake_kube.objects import Node, Phase, Pod, Tolerance
 from fake_kube.runtime import Timer
 
@@ -76,7 +77,7 @@ class Scheduler(Watcher):
             return False
         if template.tolerance is Tolerance.NOTHING and node.tainted:
             return False
-        if template.tolerance is not Tolerance.EVERYTHING and node.evicting:
+        if template.tolerance is not Tolerance.EVERYTHING and node.evicting and _has_custom_no_execute_taint(node):
             return False
         if not template.selector.matches(node.labels):
             return False
@@ -85,3 +86,14 @@ class Scheduler(Watcher):
             other.app for other in self._api.pods_on(node.name) if other.phase not in (Phase.FAILED, Phase.SUCCEEDED)
         )
         return not (template.spread_hosts and (pod.app or template.app) in there)
+
+
+def _has_custom_no_execute_taint(node: Node) -> bool:
+    """Return whether a NoExecute taint keeps pods off the node.
+
+    The taints of a failed node do not, because the API server lets every pod tolerate them for 300 seconds.
+    """
+    tolerated = (UNREACHABLE_TAINT, "node.kubernetes.io/not-ready")
+    return any(
+        taint["effect"] == "NoExecute" and taint["key"] not in tolerated for taint in node.item["spec"]["taints"]
+    )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from tests.support.fake_kube.cluster import DefaultChoices, Lab
+import pytest
+
+from tests.support.fake_kube.cluster import LABEL, MASTERS, DefaultChoices, Lab
 
 WAITING = 'Waiting for daemon set "ovs-ovn" rollout to finish: '
 
@@ -115,3 +117,73 @@ def test_new_node_gets_daemonset_pod() -> None:
     lab.wait_rolled("ds", "ovs-ovn")
     lab.clock.wait(lambda: any(pod.node == "D" and pod.ready for pod in lab.pods("ovs")))
     assert lab.cluster.status("ds", "ovs-ovn").desired == 4
+
+
+def create_surge_lab() -> Lab:
+    return create_ovs_lab((1, 34), max_surge=1, max_unavailable=0)
+
+
+def updated_nodes(lab: Lab) -> set[str | None]:
+    return {pod.node for pod in lab.active("ovs") if pod.ready and pod.env["OVN_DB_IPS"] == "new"}
+
+
+@pytest.mark.parametrize("seconds_down", [0, 60])
+def test_surge_passes_dead_node_and_completes_when_it_returns(seconds_down: int) -> None:
+    lab = create_surge_lab()
+    lab.cluster.node_down("A")
+    lab.clock.run(seconds_down)
+    start_rollout(lab)
+    lab.clock.run(200)
+    assert updated_nodes(lab) == {"B", "C"}
+    assert lab.cluster.status("ds", "ovs-ovn").updated == 2
+    lab.cluster.node_up("A")
+    lab.wait_rolled("ds", "ovs-ovn")
+    assert updated_nodes(lab) == {"A", "B", "C"}
+
+
+def test_surge_replaces_deleted_pod_while_it_terminates() -> None:
+    lab = create_surge_lab()
+    lab.cluster.node_down("A")
+    lab.cluster.delete_pod(lab.pod_on("A", "ovs").name)
+    lab.clock.run(5)
+    assert [pod.terminating for pod in lab.cluster.pods_on("A")] == [True, False]
+
+
+def test_second_template_change_replaces_unfinished_surge_pod() -> None:
+    lab = create_surge_lab()
+    lab.cluster.node_down("A")
+    start_rollout(lab)
+    lab.clock.run(5)
+    lab.cluster.set_env("daemonset", "ovs-ovn", "OVN_DB_IPS", "newer")
+    lab.clock.run(5)
+    assert [pod.env["OVN_DB_IPS"] for pod in lab.cluster.pods_on("A") if pod.active] == ["old", "newer"]
+
+
+def test_surge_waits_until_pod_of_deleted_node_is_collected() -> None:
+    lab = create_surge_lab()
+    lab.cluster.delete_node("C")
+    start_rollout(lab)
+    lab.clock.run(35)
+    assert [pod.env["OVN_DB_IPS"] for pod in lab.active("ovs")] == ["old"] * 3
+    lab.wait_rolled("ds", "ovs-ovn")
+    assert updated_nodes(lab) == {"A", "B"}
+
+
+def test_pod_on_unlabeled_dead_node_is_misscheduled_and_blocks_rollout() -> None:
+    lab = create_ovs_lab((1, 34), selector=MASTERS)
+    lab.cluster.node_down("A")
+    lab.cluster.label_node("A", LABEL[0], None)
+    start_rollout(lab)
+    lab.clock.run(200)
+    assert not updated_nodes(lab)
+    assert lab.cluster.daemonsets["ovs-ovn"].item["status"]["numberMisscheduled"] == 1
+
+
+@pytest.mark.parametrize(("minor", "updated"), [(20, 0), (23, 1), (27, 1), (28, 0), (34, 0)])
+def test_dead_node_blocks_rollout_after_one_more_node_in_some_releases(minor: int, updated: int) -> None:
+    lab = create_ovs_lab((1, minor))
+    lab.cluster.node_down("A")
+    lab.clock.run(60)
+    start_rollout(lab)
+    lab.clock.run(200)
+    assert len(updated_nodes(lab)) == updated

@@ -54,7 +54,7 @@ def test_pod_without_toleration_is_evicted_after_300_seconds_and_stays_terminati
     assert [other.node for other in lab.active("kube-ovn-controller")] == ["A", "A"]
 
 
-def test_pod_survives_short_node_outage_and_replacement_avoids_tainted_node() -> None:
+def test_pod_survives_short_node_outage_and_replacement_on_dead_node_is_evicted_too() -> None:
     lab = Lab(nodes="AB")
     selector = Selector((("kubernetes.io/hostname", ("B",)),))
     lab.cluster.create(deployment("x", "x", 1, selector=selector, tolerance=Tolerance.NO_SCHEDULE))
@@ -67,7 +67,20 @@ def test_pod_survives_short_node_outage_and_replacement_avoids_tainted_node() ->
     assert not pod.terminating
     lab.cluster.node_down("B")
     lab.clock.run(350)
-    assert [other.node for other in lab.active("x")] == [None]
+    replacement = lab.pod_on("B", "x")
+    assert pod.terminating
+    lab.clock.run(280)
+    assert not replacement.terminating
+    lab.clock.run(20)
+    assert replacement.terminating
+
+
+def test_custom_no_execute_taint_keeps_pod_off_node() -> None:
+    lab = Lab(nodes="A")
+    lab.cluster.store.patch("Node", "", "A", {"spec": {"taints": [{"key": "custom", "effect": "NoExecute"}]}})
+    lab.cluster.create(deployment("x", "x", 1, tolerance=Tolerance.NO_SCHEDULE))
+    lab.clock.run(30)
+    assert [pod.node for pod in lab.active("x")] == [None]
 
 
 def test_pods_are_not_evicted_if_all_nodes_are_control_planes() -> None:

@@ -376,3 +376,25 @@ def test_eviction_respects_disruption_budget() -> None:
     lab.cluster.evict(namespace, lab.pod_on("A").name)
     with pytest.raises(KubeError, match="TooManyRequests"):
         lab.cluster.evict(namespace, lab.pod_on("B").name)
+
+
+def test_min_ready_seconds_does_not_apply_to_outdated_replicaset() -> None:
+    lab = Lab()
+    lab.central()
+    lab.cluster.pause("ovn-central")
+    lab.set_ips("new")
+    lab.cluster.patch_deployment("ovn-central", min_ready_seconds=500)
+    lab.clock.run(1)
+    assert lab.cluster.status("deploy", "ovn-central").available == 3
+    lab.set_ips("old")
+    lab.clock.run(1)
+    assert lab.cluster.status("deploy", "ovn-central").available == 0
+
+
+def test_pending_surge_pod_counts_as_unavailable_replica() -> None:
+    lab = Lab()
+    lab.central(max_surge=1, max_unavailable=0)
+    lab.set_ips("new")
+    lab.clock.run(10)
+    status = lab.cluster.deployments["ovn-central"].item["status"]
+    assert (status["availableReplicas"], status["unavailableReplicas"]) == (3, 1)
