@@ -73,13 +73,21 @@ class Server:
         self._opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), trusted)
 
     def get(self, path: str) -> Any:
-        with self._opener.open(urllib.request.Request(self.url + path, headers=self._headers), timeout=30) as response:
+        return self.request("GET", path)
+
+    def request(self, method: str, path: str, body: object = None) -> Any:
+        """Send a request and return the decoded response. The body of a PATCH is a strategic merge patch."""
+        content_type = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
+        data = None if body is None else json.dumps(body).encode()
+        headers = self._headers | {"Content-Type": content_type}
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
+        with self._opener.open(request, timeout=30) as response:
             text = response.read()
         return json.loads(text) if text[:1] == b"{" else text.decode()
 
 
 @contextmanager
-def start_api_server(older: str = "") -> Iterator[Server]:
+def start_api_server(older: str = "", *, controllers: bool = True) -> Iterator[Server]:
     """Start the newest API server version, or the given older one. Older versions run without controllers."""
     with ExitStack() as stack:
         work_dir = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ovnswap-kubernetes-")))
@@ -129,7 +137,7 @@ def start_api_server(older: str = "") -> Iterator[Server]:
         config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config_fields}))
         result = Server(f"https://{HOST}:{port}", work_dir / "authority.pem", token, config)
         _wait_until_ready(result, server, work_dir / "kube-apiserver.log")
-        if not older:
+        if controllers and not older:
             options = (
                 "--kubeconfig",
                 config,
@@ -145,16 +153,34 @@ def start_api_server(older: str = "") -> Iterator[Server]:
         yield result
 
 
-def _wait_until_ready(result: Server, server: subprocess.Popen[bytes], log: Path) -> None:
+@contextmanager
+def start_component(server: Server, name: str, *options: object, older: str = "") -> Iterator[Server]:
+    """Start kube-controller-manager or kube-scheduler for ``server``, and yield a client for its ``/metrics``."""
+    work_dir, (port,) = server.config.parent, _free_ports(1)
+    with _run_program(
+        work_dir,
+        name,
+        *("--kubeconfig", server.config, "--leader-elect=false", "--bind-address", HOST, "--secure-port", port),
+        *("--tls-cert-file", work_dir / "server.pem", "--tls-private-key-file", work_dir / "server.key"),
+        *("--authorization-always-allow-paths=/healthz,/metrics", "--kube-api-qps=1000", "--kube-api-burst=1000"),
+        *options,
+        install_dir=INSTALL_DIR / "older" / older if older else INSTALL_DIR,
+    ) as process:
+        component = Server(f"https://{HOST}:{port}", work_dir / "authority.pem", "", server.config)
+        _wait_until_ready(component, process, work_dir / f"{name}.log", "/healthz")
+        yield component
+
+
+def _wait_until_ready(result: Server, server: subprocess.Popen[bytes], log: Path, path: str = "/readyz") -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while time.monotonic() < deadline and server.poll() is None:
         try:
-            result.get("/readyz")
+            result.get(path)
         except OSError:
             time.sleep(0.2)
         else:
             return
-    raise RuntimeError(f"kube-apiserver is not ready: {log.read_text(errors='replace')[-2000:]}")
+    raise RuntimeError(f"{log.stem} is not ready: {log.read_text(errors='replace')[-2000:]}")
 
 
 # -- schemas ----------------------------------------------------------------------------------------------------------
