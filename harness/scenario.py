@@ -366,7 +366,15 @@ def read_end_state(executor: LabExecutor, plan: Plan, history: History | None) -
     }
     retired = (plan.old.node,) if plan.old is not None and view.node(plan.old.node) is not None else ()
     files = {name: executor.files(name) for name in retired}
-    return EndState(view, expected, retired, history and history.without_backoff(), rows, files)
+    return EndState(
+        view,
+        expected,
+        retired,
+        history and history.without_backoff(),
+        rows,
+        files,
+        defers_ovs_restart=plan.defers_ovs_restart,
+    )
 
 
 def expected_addresses(view: ClusterView, plan: Plan) -> frozenset[str]:

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 _PLAN_COMMANDS = ("plan", "apply", "check", "guide", "rehearse")
 _OTHER_COMMANDS = ("status", "resume", "abort", "verify", "lock show")
 _VERBS_WITH_OPERAND = ("remove", "add", "repair", "readdress", "restore", "replace")
-_FLAGS = ("--accept-stall", "--mend", "--reconcile", "--from-kubernetes", "--back", "--rollback")
+_FLAGS = ("--accept-stall", "--mend", "--reconcile", "--from-kubernetes", "--back", "--rollback", "--defer-ovs-restart")
 _OPTIONS_WITH_VALUE = (
     "--gone",
     "--copy",

@@ -70,6 +70,8 @@ class RunRecord:
     """The address of ``node``, by which the run can continue if the Node object is deleted. Older records lack it."""
     spare_address: str = ""
     """The address of the new node of a replacement, by which a rollback can remove it if its Node object is deleted."""
+    defer_ovs_restart: bool = False
+    """Whether the run was started with ``--defer-ovs-restart``."""
 
     @property
     def subject(self) -> str:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
+from harness.cluster._deferred_lists import find_deferred
+from harness.cluster.addresses import split_list
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
 
@@ -88,6 +90,7 @@ class ClusterSpec:
           the variable after an upgrade.
         sizes: The sizes that determine how long servers and ovn-northd are busy (``sim`` only). With None, no operation
           takes any time. See :mod:`harness.cluster.costs`.
+        deferred_lists: Each DaemonSet whose OVN_DB_IPS is outdated at the start, with the nodes that it lists.
     """
 
     members: int = 3
@@ -112,6 +115,7 @@ class ClusterSpec:
     chart_v2: bool = False
     version_compatibility: str = ""
     sizes: DatabaseSizes | None = None
+    deferred_lists: tuple[tuple[str, tuple[str, ...]], ...] = field(default=(), repr=False)
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:
@@ -156,4 +160,8 @@ def with_installation(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
         directory=view.directory if view.knows(Fact.DIRECTORY) else spec.directory,
         extra_workloads=tuple(name for name in EXTRA_WORKLOADS if view.workload(name) is not None),
         clients=not view.knows(Fact.CLIENTS) or any("OVN_DB_IPS" in workload.env for workload in view.workloads),
+        deferred_lists=tuple(
+            (workload.name, tuple(map(view.name_at, split_list(workload.env["OVN_DB_IPS"]))))
+            for workload in find_deferred(view)
+        ),
     )

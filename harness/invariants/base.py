@@ -36,6 +36,7 @@ class EndState:
         files: The files on the retired nodes.
         before: The state of the cluster before the procedure.
         tool: The errors that ``ovsdb-tool check-cluster`` reported, by database, if the backend has real files.
+        defers_ovs_restart: Whether the procedure leaves OVN_DB_IPS of the DaemonSets outdated on purpose.
     """
 
     view: ClusterView
@@ -46,6 +47,7 @@ class EndState:
     files: Mapping[str, NodeFiles] = field(default_factory=dict)
     before: ClusterView | None = None
     tool: Mapping[Database, str] = field(default_factory=dict)
+    defers_ovs_restart: bool = False
 
 
 @dataclass(frozen=True, slots=True)

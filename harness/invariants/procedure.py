@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from itertools import product
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
+from harness.cluster._deferred_lists import can_defer, find_deferred
 from harness.cluster._quorum import QuorumSample, sample_from_view
 from harness.cluster._symptom import with_symptom
 from harness.cluster.addresses import host_of, split_list
@@ -605,7 +606,8 @@ class AddressAgreement(Invariant):
     id = "P9"
     statement = (
         "NODE_IPS and OVN_DB_IPS (in workloads and running pods), the labeled nodes and the Ready ovn-central pods "
-        "all match the expected members. ovn-central has one replica per member."
+        "all match the expected members. ovn-central has one replica per member. A DaemonSet whose update is deferred "
+        "on purpose lists a member of every quorum."
     )
     source = "kube-ovn #6721, #6815"
     grade = Grade.ORDER
@@ -620,6 +622,8 @@ class AddressAgreement(Invariant):
         expected_text = ",".join(expected)
         reachable = {node.name for node in end.view.nodes if node.ready}
         for workload in end.view.workloads:
+            if self._may_stay_outdated(end, workload.name) and can_defer(end.view, workload, expected):
+                continue
             variable = "NODE_IPS" if workload.name == CENTRAL else "OVN_DB_IPS"
             running = [pod for pod in end.view.pods_of(workload.app) if pod.active and pod.node in reachable]
             outdated = [
@@ -636,6 +640,17 @@ class AddressAgreement(Invariant):
                     tag(with_symptom(text, f"{workload.ref}: outdated pods"), SetBy("delete_pods", workload.app))
                 )
         return problems
+
+    def _may_stay_outdated(self, end: EndState, name: str) -> bool:
+        """Return whether this procedure defers the update, or an earlier one did and the members are unchanged.
+
+        A procedure that merely forgets the update must fail, because repeating it would disconnect every node.
+        """
+        if end.defers_ovs_restart:
+            return True
+        if end.before is None or set(end.before.node_ips) != end.expected:
+            return False
+        return any(workload.name == name for workload in find_deferred(end.before))
 
     def _check_placement(self, end: EndState, expected: list[str]) -> list[str]:
         """Check the labeled nodes, the Ready ovn-central pods and the replica count."""

@@ -23,6 +23,7 @@ from harness.cluster import (
     placement,
     preflight,
 )
+from harness.cluster._deferred_lists import omit_deferrable
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
 from harness.cluster.preflight import Check
@@ -34,19 +35,14 @@ from harness.procedures.diagnosis import node_lists, plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.planning._client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
+from harness.procedures.planning._client_updates import build_update, schedule_updates
 from harness.procedures.planning._controller_restart import add_controller_restart
 from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
 from harness.procedures.planning.validation import NO_ORDER, validate_plan
 from harness.procedures.steps import Step
 from harness.procedures.steps.clients import build_monitor_move
-
-BATCH_DIVISOR = 50
-"""Divisor for the default batch size of DaemonSet pod restarts.
-
-One node in this many restarts its pod at a time. Small clusters therefore restart one pod at a time, and a cluster of
-any size finishes within about half an hour. A DaemonSet that rolls by itself sets its own pace.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +58,7 @@ class PlanOptions:
         forgotten: Whether the old node is also removed from Kubernetes afterwards.
         mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
         advised: Whether to add a suggested fix to each check that blocks the plan. This is intended for library users.
+        defer_ovs_restart: Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum.
     """
 
     accept_stall: bool = False
@@ -71,12 +68,13 @@ class PlanOptions:
     forgotten: bool = False
     mend: bool = False
     advised: bool = True
+    defer_ovs_restart: bool = False
 
 
 def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.remove`, without searching for fixes if it is blocked."""
     node = lookup.find_old_node(view, name)
-    if not _is_referenced(view, node):
+    if not _is_referenced(_select_relevant(view, options), node):
         raise NothingToDo(_describe_non_member(view, node), todo="run ovnswap status to list the members")
     return _build_validated_plan(view, node, None, options)
 
@@ -84,7 +82,7 @@ def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.add`, without searching for fixes if it is blocked."""
     node = lookup.find_node(view, name)
-    if _is_fully_added(view, node):
+    if _is_fully_added(_select_relevant(view, options), node):
         raise NothingToDo(f"node {name} ({node.address}) is already an ovn-central member", todo="ovnswap status")
     return _build_validated_plan(view, None, node, options)
 
@@ -92,19 +90,25 @@ def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.replace`, without searching for fixes if it is blocked."""
     old_node, new_node = lookup.find_old_node(view, old), lookup.find_node(view, new)
-    if old_node.name == new_node.name and _is_referenced(view, old_node):
+    relevant = _select_relevant(view, options)
+    if old_node.name == new_node.name and _is_referenced(relevant, old_node):
         why = "a damaged database on a healthy node can be repaired in place; ovnswap status shows how"
         todo = f"to remove the node and add it again, run ovnswap apply remove {old}, then ovnswap apply add {old}"
         raise BadInput(f"{old} cannot replace itself", why=why, todo=todo)
-    if not _is_referenced(view, old_node):
+    if not _is_referenced(relevant, old_node):
         problem, todo = _describe_non_member(view, old_node), "run ovnswap status to list the members"
-        if _is_fully_added(view, new_node):
+        if _is_fully_added(relevant, new_node):
             raise NothingToDo(problem, todo=todo)
-        if not _is_referenced(view, new_node):
+        if not _is_referenced(relevant, new_node):
             # A recovery may have removed the old node during this replacement, which then cannot be resumed.
             raise BadInput(problem, todo=f"{todo}; or, if it was already removed: ovnswap plan add {new_node.name}")
     _reject_existing_member(view, old_node, new_node, options)
     return _build_validated_plan(view, old_node, new_node, options)
+
+
+def _select_relevant(view: ClusterView, options: PlanOptions) -> ClusterView:
+    """Return the part of ``view`` that decides whether a change is complete."""
+    return omit_deferrable(view) if options.defer_ovs_restart else view
 
 
 def _build_validated_plan(view: ClusterView, old: Node | None, new: Node | None, options: PlanOptions) -> Plan:
@@ -208,8 +212,12 @@ def _build_change_plan(
     """Build the plan that removes ``old`` and adds ``new`` in the best order. Either node may be None."""
     after = _choose_final_addresses(view, old, new, options)
     best = choose_order(view, after)
-    clients = build_client_updates(view, after, options)
-    plan_steps = _build_preparation_steps(view, old, new, reconciled)
+    is_degraded = old is not None and not _is_alive(view, old)
+    updates = schedule_updates(
+        view, after, new, batch_size=options.at_once, defer=options.defer_ovs_restart, is_degraded=is_degraded
+    )
+    clients = updates.final_steps
+    plan_steps = _build_preparation_steps(view, old, new, reconciled, updates.early_steps)
     ordered_steps = StepBuilder(view, best, after, clients, accept_stall=options.accept_stall).build()
     if not view.knows(Fact.NODE_IPS) and not any(isinstance(step, steps.SetEnv) for step in ordered_steps):
         # The Deployment's NODE_IPS may differ from that of its pods, and resuming the rollout would apply it.
@@ -227,12 +235,12 @@ def _build_change_plan(
         clients += build_monitor_move(view, old.name)
     verb = "add" if old is None else "remove" if new is None else "replace"
     targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]
-    notes = _build_node_notes(view, old, new)
+    notes = (*_build_node_notes(view, old, new), *updates.notes)
     if verb == PlanVerb.REMOVE:
         notes += _warn_about_small_cluster(view, len(after))
     order = _explain_order(view, old, new, best)
     plan = Plan(ProcedureName.GUARDED, verb, targets[0], targets[1], (*plan_steps, *clients), order, notes)
-    return replace(plan, checks=tuple(_run_checks(view, old, new, plan, best, options)))
+    return replace(plan, checks=(*_run_checks(view, old, new, plan, best, options), *updates.checks))
 
 
 def _choose_final_addresses(
@@ -252,9 +260,12 @@ def _choose_final_addresses(
 
 
 def _build_preparation_steps(
-    view: ClusterView, old: Node | None, new: Node | None, reconciled: frozenset[str]
+    view: ClusterView, old: Node | None, new: Node | None, reconciled: frozenset[str], client_updates: list[Step]
 ) -> list[Step]:
-    """Return the steps that wait for a healthy cluster, back up the databases and clear the new node's files."""
+    """Return the steps that wait for a healthy cluster, back up the databases and clear the new node's files.
+
+    ``client_updates`` can take hours, so the backups come after them.
+    """
     alive = old is not None and _is_alive(view, old)
     ignored = [node.address for node in (None if alive else old, new) if node is not None]
     blocked = _find_blocked_members(view, old)
@@ -262,6 +273,7 @@ def _build_preparation_steps(
     plan_steps: list[Step] = [
         steps.AwaitInOrder(down),
         *(steps.AwaitVoter(node.name, node.address, down) for node in blocked),
+        *client_updates,
         *map(steps.Backup, DATABASES),
     ]
     if new is not None:
@@ -494,13 +506,7 @@ def build_client_updates(view: ClusterView, after: tuple[str, ...], options: Pla
     """Return the steps that set OVN_DB_IPS on every client of ovn-central and then verify the final state."""
     plan_steps: list[Step] = []
     for workload in lookup.find_clients(view):
-        plan_steps.append(steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", after))
-        if workload.kind == "DaemonSet":
-            plan_steps.append(
-                steps.RestartOutdated(workload.name, options.at_once or max(1, workload.current // BATCH_DIVISOR))
-            )
-        else:
-            plan_steps.append(steps.AwaitClients(workload.name))
+        plan_steps += build_update(workload, after, options.at_once)
     return [*plan_steps, steps.ConfirmEnd(after)]
 
 

@@ -19,6 +19,7 @@ from harness.procedures._roll_arguments import complete_roll_steps
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import (
     AwaitVoter,
+    ConfirmEnd,
     MoveMonitor,
     Remove,
     RollNextPod,
@@ -135,6 +136,11 @@ class Plan:
     def handover(self) -> Check | None:
         """The warning that the guarded procedure has taken over from a user's procedure, or None."""
         return next((check for check in self.checks if check.id == HANDOVER), None)
+
+    @property
+    def defers_ovs_restart(self) -> bool:
+        """Whether the plan leaves OVN_DB_IPS of a DaemonSet outdated on purpose."""
+        return any(isinstance(step, ConfirmEnd) and step.deferred for step in self.steps)
 
     @property
     def target(self) -> Target:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, placement
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, NodeFiles, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import candidate_nodes
 from harness.cluster.preflight import REFUSED, Check
@@ -29,7 +29,7 @@ from harness.procedures.diagnosis import advice_commands, node_lists
 from harness.procedures.diagnosis._failing_pods import explain_failure
 from harness.procedures.diagnosis.conditions import access, stale_input
 from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, find_write_clients
 from harness.procedures.recover_damaged import EMPTY_SB
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 from harness.util.phrases import join_names
@@ -137,6 +137,19 @@ def _advise_on_error(request: PlanRequest, error: OvnswapError) -> Remedy | None
     return None
 
 
+def _apply_completed_changes(view: ClusterView, listed: set[str]) -> set[str]:
+    """Return the DaemonSets' addresses ``listed``, updated with the earlier changes that deferred their restart.
+
+    Such a change is complete in all other lists. If those lists all agree, it is the latest change and is not applied.
+    """
+    others = [{*view.node_ips}, {node.address for node in view.labelled()}]
+    others += [{*health.member_hosts(view, database)} for database in DATABASES]
+    others += [{*split_list(pod.env["NODE_IPS"])} for pod in view.pods_of(CENTRAL) if "NODE_IPS" in pod.env]
+    others += [{*split_list(client.env["OVN_DB_IPS"])} for client in find_write_clients(view)]
+    everywhere, anywhere = set.intersection(*others), set.union(*others)
+    return listed if everywhere == anywhere else (listed & anywhere) | everywhere
+
+
 def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str]]:
     """Return the names of the nodes that have begun to leave or join since the DaemonSets were last updated."""
     daemonset_values = (
@@ -145,6 +158,7 @@ def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str
     before = {host for listed in daemonset_values for host in split_list(listed)}
     if not before:
         return [], []
+    before = _apply_completed_changes(view, before)
     # NODE_IPS counts as evidence only if it has gained an address, because a plan changes it first only when it
     # adds a node. If it has only lost addresses, assume that it was edited manually.
     current = [

@@ -8,6 +8,7 @@ from functools import cache
 from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView
+from harness.cluster._deferred_lists import DEFER_OPTION
 from harness.cluster.database_copy import FileInspector as FileInspector  # noqa: PLC0414
 from harness.cluster.database_copy import inspect_nodes
 from harness.cluster.preflight import WARN
@@ -75,6 +76,8 @@ class PlanRequest:
     """Whether ``restore`` bootstraps from the backup even if the difference is small. It is never stored."""
     compare_backup: BackupComparer | None = field(default=None, repr=False, compare=False)
     """For ``restore``, the function that reads the difference from the running database. It is never stored."""
+    defer_ovs_restart: bool = field(default=False, repr=False)
+    """Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum."""
 
     @property
     def accepts_outage(self) -> bool:
@@ -103,6 +106,7 @@ class PlanRequest:
         options = ["--procedure", self.procedure] if self.procedure != ProcedureName.GUARDED else []
         options += ["--accept-stall"] * self.accept_stall + ["--reconcile"] * self.mend
         options += ["--ovs-batch-size", str(self.at_once)] if self.at_once else []
+        options += [DEFER_OPTION] * self.defer_ovs_restart
         return (*self.subject_arguments, *options)
 
     @property
@@ -149,7 +153,8 @@ class PlanRequest:
         )
         node, batch_size = next(files, plan.target.node), next(batch_sizes, 0)
         reconcile = any(check.id == MENDED for check in plan.checks)
-        return cls(plan.procedure, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
+        request = cls(plan.procedure, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
+        return replace(request, defer_ovs_restart=plan.defers_ovs_restart)
 
 
 def _accepts_stall(plan: Plan) -> bool:
@@ -256,7 +261,15 @@ def _build_guarded_options(request: PlanRequest, view: ClusterView, read_files: 
     new_node = {"add": request.node, "readdress": request.node, "replace": request.spare}.get(request.verb, "")
     inspected = inspect_nodes(view, read_files, new_node)
     files = inspected[new_node].databases if new_node in inspected else None
-    return PlanOptions(request.accept_stall, files, request.at_once, inspected, mend=request.mend, advised=False)
+    return PlanOptions(
+        request.accept_stall,
+        files,
+        request.at_once,
+        inspected,
+        mend=request.mend,
+        advised=False,
+        defer_ovs_restart=request.defer_ovs_restart,
+    )
 
 
 def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:

@@ -10,6 +10,7 @@ from harness.cluster import DATABASES, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
+from harness.procedures.steps import RestartOutdated
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape
@@ -41,9 +42,23 @@ def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabE
 
 def apply_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
     """Apply the node failures and initial faults that ``spec`` defines."""
+    for daemonset, nodes in spec.deferred_lists:
+        _set_outdated_list(lab, daemonset, nodes)
     if spec.down:
         _take_down(lab, spec.down, spec.deleted)
     inject_initial_faults(lab, spec)
+
+
+def _set_outdated_list(lab: LabExecutor, daemonset: str, nodes: tuple[str, ...]) -> None:
+    """Make a DaemonSet and its pods list only ``nodes``. Former members that the lab does not have are omitted."""
+    view = lab.view()
+    addresses = [node.address for node in map(view.node, nodes) if node is not None]
+    if not addresses or view.workload(daemonset) is None:
+        return
+    lab.set_env("DaemonSet", daemonset, "OVN_DB_IPS", ",".join(addresses))
+    restart = RestartOutdated(daemonset, len(view.nodes))
+    restart.act(lab, lab.view())
+    lab.wait(lambda: restart.satisfied(lab.view()), SETTLE_TIMEOUT, f"the pods of {daemonset} to be Ready")
 
 
 def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...]) -> None:

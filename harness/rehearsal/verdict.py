@@ -276,6 +276,7 @@ class Oracle:
             removed |= {*_addresses(view, [*powered_off])} - {*view.node_ips}
         expected = (self._members | {*_addresses(view, self._joining)}) - removed
         end = end_state(self._lab, history, frozenset(expected), self._departing, self._before)
+        end = replace(end, defers_ovs_restart=self._request.defer_ovs_restart)
         rows = {key: rows for key, rows in end.rows.items() if key[1] not in self.unhealed_nodes}
         return replace(end, view=partial_heal.without_broken_nodes(end.view, self.unhealed_nodes), rows=rows)
 

@@ -32,6 +32,7 @@ def status_data(report: StatusReport, source: str, assumptions: Sequence[str]) -
         "nodes": [_to_camel_case(row) for row in report.nodes],
         "copies": [{**_to_camel_case(copy), "database": copy.database.value} for copy in report.copies],
         "findings": [check.as_dict() for check in report.findings],
+        "deferredDaemonSets": list(report.deferred),
         "assumptions": list(assumptions),
     }
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
+from harness.cluster._deferred_lists import find_deferred
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Standing
@@ -120,6 +121,8 @@ class StatusReport:
     findings: tuple[Check, ...]
     change: IncompleteChange | None = None
     copies: tuple[DatabaseCopy, ...] = ()
+    deferred: tuple[str, ...] = ()
+    """The DaemonSets whose OVN_DB_IPS is outdated, but lists a member of every quorum."""
 
     @property
     def is_safe_to_change(self) -> bool:
@@ -168,7 +171,9 @@ def build_status_report(
             for finding in findings
         )
     copies = all_copies(view, files or {})
-    return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies)
+    is_settled = change is None and health.all_member_hosts(view) == set(view.node_ips)
+    deferred = tuple(workload.name for workload in find_deferred(view)) if is_settled else ()
+    return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies, deferred)
 
 
 def _find_outage(view: ClusterView, findings: tuple[Check, ...], rebooting: tuple[str, ...]) -> Check | None:

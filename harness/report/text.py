@@ -219,6 +219,10 @@ def status_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
     ``wide`` includes all columns and the reason for each finding.
     """
     others = remaining_finding_lines(found, wide=wide)
+    others += [
+        f"note:    OVN_DB_IPS of {clean(name)} is outdated, but lists a member of every quorum (ovnswap explain DRIFT)"
+        for name in found.deferred
+    ]
     return [*headline(found), "", *table_lines(found, wide=wide), *([""] if others else []), *others]
 
 

@@ -60,11 +60,12 @@ def check_end_state(
     before: ClusterView | None,
     *,
     finished: bool,
+    defers_ovs_restart: bool = False,
 ) -> EndCheckResult:
     """Check the end state of a run that ``monitor`` has observed. ``before`` is the initial state of the cluster.
 
     An unfinished run only has to satisfy the safety properties. Lost rows are only checked if there is a client
-    ``history``.
+    ``history``. ``defers_ovs_restart`` is needed only if ``plan`` does not contain the steps that ran.
     """
     with contextlib.suppress(WaitTimeout):
         # Followers apply the last rows shortly after the leader acknowledges them.
@@ -74,6 +75,7 @@ def check_end_state(
             "followers to catch up",
         )
     end = replace(_read_end_state(executor, plan, history), before=before)
+    end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
     at_end = monitor.at_end(end, grades)
     lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)

@@ -151,6 +151,11 @@ class PracticeSession:
 
     # -- status and result --------------------------------------------------------------------------------------------
 
+    def _read_run_records(self) -> tuple[run_record.RunRecord, ...]:
+        lease = self._cluster.kube.store.find("Lease", self._cluster.spec.namespace, run_record.LEASE)
+        annotations = (lease["metadata"].get("annotations") or {}) if lease is not None else {}
+        return run_record.load(annotations.get(run_record.ANNOTATION, ""))
+
     def status(self, _asked: Any = None) -> Any:
         """Return the output lines of ``ovnswap lab status``."""
         with self._lock:
@@ -158,9 +163,7 @@ class PracticeSession:
         history = self._client.history()
         last = {db: ([history.started, *history.acknowledgement_times(db)])[-1] for db in DATABASES}
         writes = ", ".join(f"{db} {history.stopped - at:.0f} s ago" for db, at in last.items())
-        lease = self._cluster.kube.store.find("Lease", view.namespace, run_record.LEASE)
-        annotations = (lease["metadata"].get("annotations") or {}) if lease is not None else {}
-        record, change = run_record.unfinished(run_record.load(annotations.get(run_record.ANNOTATION, ""))), None
+        record, change = run_record.unfinished(self._read_run_records()), None
         if record is not None and record.state == run_record.RUNNING:
             seen = clean(f"{record.words}, by {record.who}" + f", at step {record.step}" * bool(record.step))
             change = IncompleteChange(seen, "wait for the run to finish, or if it has died: ovnswap status", live=True)
@@ -192,7 +195,13 @@ class PracticeSession:
             # Skip the final tidiness checks if the cluster is unhealthy. They would report the same problems again.
             is_final = finished and not health.all_problems(self._cluster.view())
             end = check_end_state(
-                self._cluster, NO_PLAN, history, self._monitored.monitor, self._monitored.before, finished=is_final
+                self._cluster,
+                NO_PLAN,
+                history,
+                self._monitored.monitor,
+                self._monitored.before,
+                finished=is_final,
+                defers_ovs_restart=any(record.defer_ovs_restart for record in self._read_run_records()),
             )
             # A server keeps using a deleted file until it exits, so a healthy status does not prove that the file
             # exists.

@@ -17,7 +17,7 @@ import click
 
 from harness.cli.options.common import ProcedureName
 from harness.errors import BadInput
-from harness.procedures.plan import BUILT_IN, is_python_procedure
+from harness.procedures.plan import BUILT_IN, is_guarded, is_python_procedure
 from harness.procedures.python_procedure import VERBS, PythonProcedure
 from harness.procedures.request import PlanRequest
 
@@ -81,13 +81,15 @@ def bind_procedure(request: PlanRequest) -> PlanRequest:
 
     Raise :class:`BadInput` if the request has options that the procedure does not support.
     """
+    if request.defer_ovs_restart and not is_guarded(request.procedure):
+        raise BadInput(f"the {request.procedure} procedure always restarts ovs-ovn", todo="remove --defer-ovs-restart")
     if not is_python_procedure(request.procedure):
         return request
     function = PythonProcedure.from_argument(request.procedure)
     accepts_options = function.accepts_options(function.resolve_verb(request.verb))
     if request.from_kubernetes:
         raise BadInput("--from-kubernetes is not supported with a Python procedure", todo="remove the option")
-    if not accepts_options and (request.mend or request.at_once):
-        problem = f"{function} does not accept --reconcile or --ovs-batch-size"
+    if not accepts_options and (request.mend or request.at_once or request.defer_ovs_restart):
+        problem = f"{function} does not accept --reconcile, --ovs-batch-size or --defer-ovs-restart"
         raise BadInput(problem, why="it has no options parameter", todo="add the parameter, or remove the option")
     return replace(request, function=function)

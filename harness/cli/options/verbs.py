@@ -21,6 +21,7 @@ from harness.cli.options.common import Decorator, file_names, procedure_options,
 from harness.cli.options.completion import complete_members, complete_non_members
 from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
 from harness.cli.options.values import OptionGroup
+from harness.cluster._deferred_lists import DEFER_OPTION
 from harness.cluster.backup_file import read_backup
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
@@ -110,10 +111,15 @@ class FileGroup(PlanGroup):
 # -- Verbs --
 
 _node_argument = partial(click.argument, "node", metavar="NODE", shell_complete=complete_members)
+_defer_option = click.option(
+    DEFER_OPTION,
+    is_flag=True,
+    help="Do not update or restart ovs-ovn if its OVN_DB_IPS still lists a member of every possible quorum.",
+)
 
 VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
-    "remove": ("Remove NODE from ovn-central.", (_node_argument(), removal_options)),
-    "add": ("Add NODE to ovn-central.", (_node_argument(shell_complete=complete_non_members),)),
+    "remove": ("Remove NODE from ovn-central.", (_node_argument(), removal_options, _defer_option)),
+    "add": ("Add NODE to ovn-central.", (_node_argument(shell_complete=complete_non_members), _defer_option)),
     "replace": (
         "Replace OLD with a new node. The new node is added first, unless OLD is down.",
         (
@@ -121,9 +127,10 @@ VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
             click.option(
                 "--with", "spare", metavar="NEW", shell_complete=complete_non_members, help="The new node.  [required]"
             ),
+            _defer_option,
         ),
     ),
-    "readdress": ("Rejoin NODE after its IP address has changed.", (_node_argument(),)),
+    "readdress": ("Rejoin NODE after its IP address has changed.", (_node_argument(), _defer_option)),
     "repair": ("Rebuild a damaged member from the other members.", (_node_argument(),)),
     "restore": (
         "Restore the contents of nb or sb from the backup FILE.",
@@ -161,6 +168,7 @@ class ChangeOptions(OptionGroup):
     mend: bool = False
     agents_at_once: int | None = None
     offline: bool = False
+    defer_ovs_restart: bool = False
 
 
 def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., None]) -> None:
@@ -194,7 +202,12 @@ def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., Non
             )
             batch_size, from_kubernetes = parsed.agents_at_once or 0, parsed.from_kubernetes
             request = replace(
-                request, at_once=batch_size, from_kubernetes=from_kubernetes, mend=parsed.mend, offline=parsed.offline
+                request,
+                at_once=batch_size,
+                from_kubernetes=from_kubernetes,
+                mend=parsed.mend,
+                offline=parsed.offline,
+                defer_ovs_restart=parsed.defer_ovs_restart,
             )
             handler(context, bind_procedure(request), **context.params)
 

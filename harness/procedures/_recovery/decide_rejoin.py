@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
+from harness.cluster._deferred_lists import omit_deferrable
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import candidate_nodes
 from harness.errors import BadInput, NothingToDo
@@ -158,6 +159,7 @@ def _has_remaining_work(view: ClusterView, joins: Joins) -> bool:
         return True
     if any(node.address not in joins.hosts for node in view.labelled()):
         return True
+    view = omit_deferrable(view)
     environments = [workload.env for workload in lookup.find_clients(view)]
     environments += [pod.env for pod in find_restartable_pods(view)]
     return any(split_list(env["OVN_DB_IPS"]) != joins.hosts for env in environments if "OVN_DB_IPS" in env)

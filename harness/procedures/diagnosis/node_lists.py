@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
+from harness.cluster._deferred_lists import can_defer
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
 from harness.cluster.saved_fields import has_temporary_min_ready
@@ -115,10 +116,10 @@ def _find_hosts_needing_full_restart(view: ClusterView, hosts: frozenset[str]) -
 
 
 def _reconcile_clients(view: ClusterView, hosts: frozenset[str]) -> Iterator[tuple[Step, frozenset[str]]]:
-    """Yield a step for each client whose OVN_DB_IPS differs from ``hosts``."""
+    """Yield a step for each client whose OVN_DB_IPS differs from ``hosts``, unless its update may be deferred."""
     for client in view.workloads:
         given = split_list(client.env.get("OVN_DB_IPS", ""))
-        if given and (differ := hosts.symmetric_difference(given)):
+        if given and (differ := hosts.symmetric_difference(given)) and not can_defer(view, client, hosts):
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", desired_node_ips(view)), differ
 
 

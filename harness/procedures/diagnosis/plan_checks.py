@@ -22,6 +22,7 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
+from harness.cluster._deferred_lists import can_defer, find_deferred
 from harness.cluster._running_releases import find_central_releases, find_deleting_release
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
@@ -243,11 +244,12 @@ def check_drift(view: ClusterView) -> list[Check]:
         )
     for workload in view.workloads if view.knows(Fact.CLIENTS) else ():
         clients = set(split_list(workload.env.get("OVN_DB_IPS", "")))
-        if clients and clients != listed:
+        if clients and clients != listed and not can_defer(view, workload, listed):
             seen = f"{workload.ref} has OVN_DB_IPS {_format_hosts(clients)}, but NODE_IPS lists {_format_hosts(listed)}"
             differences.append((seen, clients ^ listed))
     if not differences:
-        return [Check("DRIFT", OK, "NODE_IPS, OVN_DB_IPS, labels, replicas and members agree")]
+        exception = ", except for a deferred DaemonSet update" if find_deferred(view) else ""
+        return [Check("DRIFT", OK, f"NODE_IPS, OVN_DB_IPS, labels, replicas and members agree{exception}")]
     seen, about = (
         "; ".join(description for description, _ in differences),
         tuple(sorted({host for _, differing in differences for host in differing})),

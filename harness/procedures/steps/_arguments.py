@@ -128,7 +128,7 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     "directory": ArgumentForm("the database directory on the node, `view.directory`", _text(r"/.*")),
     **dict.fromkeys(("file", "source", "digest"), _TEXT),
     "apart": ArgumentForm("`()`, or the IP addresses of the old and the new node", _parse_pair),
-    **dict.fromkeys(("gone", "founded"), _TEXTS),
+    **dict.fromkeys(("gone", "founded", "deferred"), _TEXTS),
     "replicas": _COUNT,
     **dict.fromkeys(("number", "total", "at_once"), _POSITIVE),
     "seconds": ArgumentForm("a number of at least 0 (an integer for `SetMinReadySeconds`)", _parse_seconds),

@@ -1,6 +1,6 @@
-"""Build the printed commands that update the pods of a DaemonSet if ``kubectl rollout status`` cannot be used.
+"""Build the printed commands that update and inspect the pods of a DaemonSet.
 
-The commands look up the nodes when they run, and query one node at a time.
+The loops look up the nodes when they run, and query one node at a time.
 """
 
 from __future__ import annotations
@@ -29,6 +29,12 @@ class DaemonSetCommands:
             f"new=$({self._get_daemonset} -o 'jsonpath={{.spec.template{_ADDRESSES}}}')",
             f"""nodes=$(kubectl get pod {self._namespace} -l "app=$app" -o 'jsonpath={{.items[*].spec.nodeName}}')""",
         )
+
+    def print_lists(self) -> tuple[str, ...]:
+        """Return the commands that print the distinct values of OVN_DB_IPS in the template and in the pods."""
+        rows = f'{{range .items[*]}}{{{_ADDRESSES}}}{{"\\n"}}{{end}}'
+        query = f"""kubectl get pod {self._namespace} -l "app=$app" -o 'jsonpath={rows}'"""
+        return (*self.set_variables()[:2], f'{{ echo "$new"; {query}; }} | sort -u')
 
     def wait_for_pods(self) -> str:
         """Return a loop that waits until each Ready node has only an updated, Ready pod."""

@@ -7,13 +7,15 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gitops, health
+from harness.cluster._deferred_lists import can_defer, count_required_members
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
 from harness.cluster.placement import is_reserved
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, require_node_arguments
+from harness.procedures.steps._daemonset_commands import DaemonSetCommands
+from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
@@ -186,8 +188,11 @@ class ConfirmEnd(ConfirmAddresses):
 
     A chart upgrade or an install script may have reverted some of them, and automation may have kicked a member
     (ovn-kubernetes #1747). The step waits briefly first, because such changes take time to become visible.
+
+    The DaemonSets named in ``deferred`` may keep an outdated OVN_DB_IPS, if it lists a member of every quorum.
     """
 
+    deferred: tuple[str, ...] = optional_field(())
     heading = "confirm addresses, replicas and labels"
     done = 'NODE_IPS and every OVN_DB_IPS are "{0.value}", and the replica count and node labels match'
     phase = PlanPhase.CLEAN_UP
@@ -198,7 +203,19 @@ class ConfirmEnd(ConfirmAddresses):
     writes = ()
 
     def called(self, now: ClusterView, *, first: bool) -> str:
-        return " ".join(("confirm_end", word(self.value), *(word(node.name) for node in now.labelled())))
+        function = "confirm_end"
+        if self.deferred:
+            function = f"confirm_deferred {word(' '.join(self.deferred))} {count_required_members(len(self.addresses))}"
+        return " ".join((function, word(self.value), *(word(node.name) for node in now.labelled())))
+
+    def done_when(self, view: ClusterView) -> str:
+        if not self.deferred:
+            return super().done_when(view)
+        required = count_required_members(len(self.addresses))
+        return (
+            f'NODE_IPS is "{self.value}", each OVN_DB_IPS of {" and ".join(self.deferred)} has at least {required} of '
+            "these addresses, and the replica count and node labels match"
+        )
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.sleep(PROPAGATION_DELAY)
@@ -213,6 +230,8 @@ class ConfirmEnd(ConfirmAddresses):
             output_format = f"jsonpath='{{range .items[*]}}{item_template}{{end}}'"
             list_clients = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {output_format}"
             commands.append(f"{list_clients}  # {CONDITION_PREFIX}every non-empty OVN_DB_IPS is {clean(self.value)}")
+        for name in self.deferred:
+            commands += DaemonSetCommands(view, name).print_lists()
         where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
         return (*commands, f"kubectl get node {where}")
 
@@ -221,7 +240,10 @@ class ConfirmEnd(ConfirmAddresses):
             return problem
         for workload in view.workloads:
             actual = split_list(workload.env.get("OVN_DB_IPS", ""))
-            if actual and actual != self.addresses:
+            if workload.name in self.deferred:
+                if not can_defer(view, workload, self.addresses):
+                    return f"OVN_DB_IPS of {workload.name} or of one of its pods lists too few members"
+            elif actual and actual != self.addresses:
                 return (
                     f"OVN_DB_IPS of {workload.name} is {join_list(actual)}: {gitops.describe_external_change(workload)}"
                 )

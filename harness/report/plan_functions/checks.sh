@@ -44,10 +44,48 @@ confirm_end() (
   rows=$(k get deployment,daemonset \
     -o "jsonpath={range .items[*]}{.metadata.name} $ip{\"\\n\"}{end}") &&
     [ -n "$rows" ] || fail 'failed to list the workloads'
-  other=$(echo "$rows" | awk -v ips="$1" '$2 && $2 != ips')
+  other=$(echo "$rows" | awk -v ips="$1" -v skip=" $deferred_daemonsets " \
+    '$2 && $2 != ips && index(skip, " " $1 " ") == 0')
   [ -z "$other" ] || fail "unexpected OVN_DB_IPS: $other"
   shift
   [ "$(central '{.spec.replicas}')" -eq $# ] ||
     fail "the replica count of ovn-central is not $#"
   labelled "$@" && in_order
+)
+
+# confirm_deferred DAEMONSETS COUNT IPS NODE...: like confirm_end, but these
+# DaemonSets and their pods on Ready nodes need to list only COUNT of the IPS.
+confirm_deferred() (
+  deferred_daemonsets=$1 required=$2
+  shift 2
+  confirm_end "$@" || exit
+  for name in $deferred_daemonsets; do
+    lists=$(address_lists "$name") || fail "$lists"
+    for list in $lists; do
+      count=0
+      for ip in $(echo "$1" | tr , ' '); do
+        case ,$list, in *",$ip,"*) count=$((count + 1)) ;; esac
+      done
+      [ "$count" -ge "$required" ] ||
+        fail "OVN_DB_IPS of $name lists too few members ($list) -> plan the" \
+          'same change again, which updates it'
+    done
+  done
+)
+
+# address_lists DAEMONSET: print the distinct values of OVN_DB_IPS in the
+# template and in the pods on Ready nodes.
+address_lists() (
+  ip='.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}'
+  own=$(k get daemonset "$1" -o "jsonpath={.spec.template$ip")
+  app=$(k get daemonset "$1" -o 'jsonpath={.spec.template.metadata.labels.app}')
+  row="{.spec.nodeName}|{.metadata.deletionTimestamp}|{$ip"
+  [ -n "$own" ] && [ -n "$app" ] && live=$(live_nodes) &&
+    rows=$(k get pod -l "app=$app" \
+      -o "jsonpath={range .items[*]}$row{\"\\n\"}{end}") ||
+    query_failed "error: failed to read OVN_DB_IPS of $1"
+  { echo "$live" | tr ' ' '\n'; echo "$rows"; } | awk -F'|' -v own="$own" '
+    NF == 1 { live[$1] = 1 }
+    live[$1] == 1 && $2 == "" { print $3 }
+    END { print own }' | tr -d ' ' | sort -u
 )

@@ -100,7 +100,7 @@ def generate_scenarios(faults: int, schedules: int, seed: int = 1) -> list[Scena
 
 def run_apply(lab: Lab, plan: Plan, _view: ClusterView, folder: Path) -> str:
     with pytest.MonkeyPatch.context() as patch:
-        arguments = PlanRequest.from_plan(plan).subject_arguments
+        arguments = PlanRequest.from_plan(plan).arguments
         result = Operators(lab, folder, patch).type("apply", *arguments, "--yes", "--no-write-probe")
     return _describe_exit(result.exit_code, result.output)
 
@@ -110,7 +110,7 @@ def run_guide(lab: Lab, plan: Plan, _view: ClusterView, folder: Path) -> str:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(guide, "print_message", operator.screen.append)
         patch.setattr("click.prompt", operator.answer)
-        result = Operators(lab, folder, patch).type("guide", *PlanRequest.from_plan(plan).subject_arguments)
+        result = Operators(lab, folder, patch).type("guide", *PlanRequest.from_plan(plan).arguments)
     return operator.stopped or _describe_exit(result.exit_code, result.output)
 
 

@@ -286,7 +286,10 @@ def check_clients_updated(context: LintContext) -> LintProblems:
         if step.variable == "OVN_DB_IPS":
             updates[step.workload] = line, step.addresses
     final = [step.addresses for _, _, step in context.node_ips_changes()]
+    deferred = {name for _, _, step in context.find_steps(steps.ConfirmEnd) for name in step.deferred}
     for workload in lookup.find_clients(context.view):
+        if workload.name in deferred and workload.name not in updates:
+            continue  # The final step verifies its list.
         line, addresses = updates.get(workload.name, (context.last_line, split_list(workload.env["OVN_DB_IPS"])))
         if workload.name not in updates:
             yield line, tag(f"OVN_DB_IPS of {workload.ref} is never updated", RunbookProblem.OMISSION)
