@@ -251,7 +251,9 @@ class OrderSearch:
             case CommandKind.KICK_NB | CommandKind.KICK_SB:
                 return are_others_running and not (bit & ready and not_joined) and self._can_kick(state, command, live)
             case CommandKind.UNLABEL:
-                return state.kept or not bit & (state.nb | state.sb)
+                return self._can_unlabel(state, bit)
+            case CommandKind.SCALE if command.what < state.replicas:
+                return not self._has_unlisted_departing_member(state)
             case CommandKind.KEEP:
                 return are_others_running
             case CommandKind.ROLL if bit & ready:
@@ -266,6 +268,26 @@ class OrderSearch:
             case CommandKind.RELEASE:
                 return self.is_done(state._replace(held=False))
         return True
+
+    def _has_unlisted_departing_member(self, state: ModelState) -> bool:
+        """Return whether a departing member's pod was replaced early, and crash-loops on its node that has the label.
+
+        Scaling down and up again would not restore that pod reliably, because either ReplicaSet can grow.
+        """
+        stopped = (state.nb | state.sb) & state.labels & ~self.target_members & ~self.find_live(state)
+        return any((stopped & ~self.dead_nodes) >> node & 1 and state.pods[node] for node in self.nodes)
+
+    def _can_unlabel(self, state: ModelState, bit: int) -> bool:
+        """Return whether the departing node ``bit`` may lose its label.
+
+        After a reboot, a kubelet rejects the pod of an unlabeled node. A running member therefore keeps its label until
+        its own pod is the next one to be replaced. Until then, anti-affinity keeps other pods off its node.
+        """
+        if not bit & (state.nb | state.sb):
+            return True
+        remaining_pods = (state.pods[node] for node in self.nodes if self.target_members >> node & 1)
+        is_next = all(pod == self.target_members for pod in remaining_pods)
+        return state.kept and (is_next or not bit & self.find_ready(state))
 
     def _can_kick(self, state: ModelState, command: ModelCommand, live: int) -> bool:
         """Return whether a kick starts with nb, keeps quorum, and does not make the leader delete its database."""
@@ -416,8 +438,10 @@ class OrderSearch:
         """
         ready, outdated = self.find_ready(state), self.find_outdated(state)
         fresh = [node for node in self.nodes if state.pods[node] and node not in outdated]
-        if sum(map(bool, state.pods)) < state.replicas or any(not ready >> node & 1 for node in fresh):
+        if any(not ready >> node & 1 for node in fresh):
             return []
+        if sum(map(bool, state.pods)) < state.replicas:
+            return self._find_displaced_member(state)
         if unready := [node for node in outdated if not ready >> node & 1]:
             return unready
         staying = [node for node in outdated if self.target_members >> node & 1]
@@ -426,6 +450,17 @@ class OrderSearch:
             (state.pods[node], state.labels >> node & 1, node in staying): node for node in reversed(chosen)
         }
         return sorted(representatives.values())
+
+    def _find_displaced_member(self, state: ModelState) -> list[int]:
+        """Return the departing member if the only outdated pod is the Pending replacement of its pod, or else no node.
+
+        This happens if the node reboots after it has lost its label.
+        """
+        pending = state.replicas - sum(map(bool, state.pods))
+        if pending != 1 or state.made == state.listed or self.find_outdated(state):
+            return []
+        departing = (state.nb | state.sb) & ~self.target_members
+        return [node for node in self.nodes if departing >> node & 1 and not state.pods[node]][:1]
 
     def _replace_pod(self, state: ModelState, node: int, down: int = 0) -> tuple[ModelState, OrderCost]:
         """Replace the pod on ``node``, and return the new state and the cost.

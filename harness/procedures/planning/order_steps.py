@@ -313,7 +313,8 @@ class StepBuilder:
         return (self._hosts[old], unlisted[0]) if old >= 0 and unlisted else ()
 
     def _build_roll_steps(self, node: int, state: ModelState, next_state: ModelState) -> Iterator[Step]:
-        number = state.replicas - len(self._change.find_outdated(state)) + 1
+        outdated = len(self._change.find_outdated(state)) or 1  # The last outdated pod can be unscheduled.
+        number = state.replicas - outdated + 1
         new = self._to_hosts(
             self._change.find_live(next_state) & ~self._change.find_live(state) & next_state.nb & next_state.sb
         )

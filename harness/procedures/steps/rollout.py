@@ -567,11 +567,17 @@ class RollNextPod(Step):
         return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
 
     def _is_kept_pod_lost(self, view: ClusterView) -> bool:
-        """Return whether the old node's pod was deleted too early, so that the new pod has no node to run on."""
-        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
-        occupied = {pod.node for pod in pods}
-        is_early = bool(self.last) and not self.leaver and self.last not in occupied
-        return is_early and None in occupied and all(node.name in occupied for node in view.labelled())
+        """Return whether the old node's pod was deleted too early, so that the new pod has no node to run on.
+
+        That pod stays Pending, or crash-loops on the old node if that still has the label.
+        """
+        if not self.last or self.leaver:
+            return False
+        if (pod := view.central_pod(self.last)) is not None and pod.active:
+            listed = split_list(pod.env.get("NODE_IPS", ""))
+            return bool(pod.address and listed) and pod.address not in listed
+        occupied = {pod.node for pod in view.pods_of(CENTRAL) if pod.active}
+        return None in occupied and all(node.name in occupied for node in view.labelled())
 
     def _check_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
         """Return a problem if ``victim``, which the rollout may delete next, must not be deleted now."""
@@ -693,7 +699,7 @@ class RollNextPod(Step):
         if self._is_kept_pod_lost(view):
             raise StepFailed(
                 f"the pod on {self.last} was deleted before the others",
-                why="its replacement cannot be scheduled, so this step cannot finish",
+                why="its replacement cannot run on any node, so this step cannot finish",
                 todo="rerun this command to plan the remaining steps from the current state",
             )
         if self.apart:
