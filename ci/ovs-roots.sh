@@ -72,7 +72,7 @@ create_wrappers() { # create_wrappers ROOT FINAL-PATH
   libraries=$(dirname "$(cd "$1" && ls usr/lib/*/libc.so.6)")
   mkdir "$1/bin"
   for program in "${PROGRAMS[@]}"; do
-    path=$(cd "$1" && ls usr/sbin/"$program" usr/bin/"$program" 2>/dev/null | head -n 1) || true
+    path=$(cd "$1" && ls usr/sbin/"$program" usr/bin/"$program" usr/lib/openvswitch-switch/"$program" 2>/dev/null | head -n 1) || true
     cat >"$1/bin/$program" <<WRAPPER
 #!/bin/sh
 exec "$2/$loader" --inhibit-cache --argv0 $program --library-path "$2/$libraries" "$2/$path" "\$@"
