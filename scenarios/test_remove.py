@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness import Fault, FaultKind, Tape, scenario
-from harness.cluster import CENTRAL, DATABASES, Versions, health
+from harness.cluster import Versions
 from harness.cluster.faults import FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
@@ -60,23 +60,13 @@ def test_guarded_remove_of_dead_node_from_three_members_is_refused(ovn: support.
 
 @pytest.mark.ovn(backends=["sim"])  # The crash must happen between the last status check and the pod deletion.
 def test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes(ovn: support.ClusterFactory) -> None:
-    """Kubernetes deletes the NotReady pod first. Both other members would then have to restart, so the plan is refused.
-
-    The refusal suggests restoring the label and NODE_IPS, after which the removal succeeds.
-    """
+    """Kubernetes deletes the NotReady pod first. The resumed run restores it before it restarts another member."""
     versions = Versions(kubernetes=(1, 27), kube_ovn="v1.12.28", ovs="3.1")
     executor = ovn(ClusterSpec(members=3, versions=versions), Tape(seed=None))
-    node, before = support.target(executor, "leads-both"), executor.view()
+    node = support.target(executor, "leads-both")
     crash = FaultPlan((TimedFault(0, Fault(FaultKind.CRASH, (node,))),))
-    with pytest.raises(Refused, match="NO-ORDER"):
-        scenario.swap_with_faults(executor, lambda view: guarded.remove(view, node), crash)
-    assert all(len(health.live_hosts(executor.view(), database)) == 2 for database in DATABASES)
-
-    executor.label_node(node, *before.label)
-    executor.set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(before.node_ips))
-    executor.resume(CENTRAL)
-    executor.wait(lambda: (pod := executor.view().central_pod(node)) and pod.ready, 300, "the old pod to be Ready")
-    outcome = support.swap(executor, guarded.remove(executor.view(), node))
+    outcome = scenario.swap_with_faults(executor, lambda view: guarded.remove(view, node), crash)
+    assert [had_effect for _, _, had_effect in executor.fired()] == [True]
     support.assert_end(outcome)
     scenario.assert_quorum_never_lost(outcome)
 

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Fact, Workload
-from harness.cluster.addresses import split_list
+from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.health import majority
 
 DEFER_OPTION = "--defer-ovs-restart"
@@ -38,7 +38,8 @@ def can_defer(view: ClusterView, workload: Workload, members: Collection[str]) -
     if workload.updated + down < workload.current and not any(pod.env for pod in view.pods_of(workload.app)):
         return False  # Some pods have an older template, and the input does not show their lists.
     required = count_required_members(len(set(members)) or 1)
-    return all(len(listed.intersection(members)) >= required for listed in read_lists(view, workload))
+    lists = read_lists(view, workload)
+    return all(len(listed.intersection(members)) >= required and all(map(is_ip, listed)) for listed in lists)
 
 
 def find_deferred(view: ClusterView) -> list[Workload]:

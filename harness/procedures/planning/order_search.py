@@ -457,7 +457,8 @@ class OrderSearch:
         This happens if the node reboots after it has lost its label.
         """
         pending = state.replicas - sum(map(bool, state.pods))
-        if pending != 1 or state.made == state.listed or self.find_outdated(state):
+        are_others_updated = state.listed == self.target_members and not self.find_outdated(state)
+        if pending != 1 or state.made == state.listed or not are_others_updated:
             return []
         departing = (state.nb | state.sb) & ~self.target_members
         return [node for node in self.nodes if departing >> node & 1 and not state.pods[node]][:1]

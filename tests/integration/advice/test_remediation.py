@@ -8,11 +8,13 @@ import pytest
 
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
+from harness.procedures.plan import load
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
+from tests.support.paths import RELEASED_DIR
 from tests.support.step_lookup import hit
 from tests.support.truth.conditions import CONDITIONS
 from tests.support.truth.console import run_command
@@ -67,9 +69,9 @@ def test_following_advice_fixes_node_whose_disk_reverts_to_state_before_recovery
 def test_removal_completes_after_old_node_is_restarted_as_advised(labelled: bool) -> None:
     """The old node's pod crashed too early. Its replacement cannot start, because NODE_IPS lacks the address."""
     old_node = "kube-ovn-control-plane2"
-    case = hit(
-        Case(PlanRequest("guarded", "remove", old_node), ClusterSpec(spares=0)), f"roll pod 1:during:crash@{old_node}"
-    )
+    saved = load((RELEASED_DIR / "c5d3f6db/remove.json").read_text())  # This plan unlabels before the first restart.
+    request = PlanRequest("guarded", "remove", old_node, saved=saved)
+    case = hit(Case(request, ClusterSpec(spares=0)), f"roll pod 1:during:crash@{old_node}")
     tape = case.tape()
     with closing(Lab(case.spec, tape)) as lab:
         RehearsalRun(case, lab, tape).execute()

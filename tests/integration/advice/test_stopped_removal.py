@@ -16,7 +16,7 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 OLD, _, OTHER = SPEC.node_names()[:3]
-FIRST_ROLL_STEP = 9
+FIRST_ROLL_STEP = 8
 REMOVE = ("apply", "remove", OLD, "--yes", "--no-write-probe")
 
 
@@ -28,14 +28,17 @@ def test_commands_in_refusal_restore_old_member_and_let_removal_finish(
     environment = CliEnvironment(SPEC, 1, tmp_path, monkeypatch)
     lab = environment.lab
     assert environment.run_until_killed(FIRST_ROLL_STEP, "apply", "remove", OLD)
+    lab.label_node(OLD, SPEC.label[0], None)  # Plans that earlier releases saved unlabel the node this early.
     for kind in (FaultKind.NODE_DOWN, FaultKind.NODE_UP):
         lab.inject(Fault(kind, (OLD,)))
         lab.sleep(30.0)
     assert run_command(lab, f"kubectl rollout resume deployment/{CENTRAL} -n kube-system").code == 0
     lab.sleep(5.0)
     assert run_command(lab, f"kubectl rollout pause deployment/{CENTRAL} -n kube-system").code == 0
-    if is_pod_deleted:
-        lab.delete_pod(lab.view().central_pod(OTHER).name)
+    for _ in range(10 if is_pod_deleted else 0):  # The scheduler may also choose the deleted pod's replacement.
+        if SPEC.address(OLD) in (pod := lab.view().central_pod(OTHER)).env["NODE_IPS"]:
+            lab.delete_pod(pod.name)
+            lab.sleep(60.0)
     lab.sleep(90.0)
 
     refusal = environment.run_cli(*REMOVE)

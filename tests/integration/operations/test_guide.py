@@ -7,6 +7,7 @@ import pytest
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
+from harness.executors.base import environment_patch
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Runner
 from tests.support.cli import OLD_NODE, PAGE, error_message, ovnswap
@@ -33,9 +34,11 @@ def test_guide_detects_steps_that_operator_ran_manually(operators: Operators, mo
     """A check before the operator has run the command must report that the step is not done yet."""
     lab = operators.lab
     plan = build_plan(PlanRequest("guarded", "remove", OLD_NODE), lab.view(), lab.files)
+    central = ("Deployment", "kube-system", "ovn-central")
+    new_addresses = environment_patch(lab.objects.find(*central), "NODE_IPS", "172.18.0.3,172.18.0.5")
     manual_steps = {
         "pause": lambda: lab.pause("ovn-central"),
-        "unlabel": lambda: lab.label_node(OLD_NODE, "kube-ovn/role", None),
+        "set": lambda: lab.objects.patch(*central, {"spec": new_addresses}),
     }
     answers = iter(["", "", "r", "look", "typed", "r", "look", "typed", "leave"])
     questions: list[str] = []
@@ -51,10 +54,10 @@ def test_guide_detects_steps_that_operator_ran_manually(operators: Operators, mo
     result = operators.type(*REMOVE)
     assert result.exit_code == ExitCode.OK, result.output
     assert result.stderr.count("not done yet: ") == 2
-    at = number([step.title for step in plan.steps], "unlabel")
-    assert f"step {at} of {len(plan.steps)}: unlabel {OLD_NODE}" in result.stderr
-    assert f"kubectl label node {OLD_NODE} kube-ovn/role-" in result.stderr
-    assert f"step {at + 1} of {len(plan.steps)}: set NODE_IPS of ovn-central" in result.stderr
+    at = number([step.title for step in plan.steps], "set NODE_IPS")
+    assert f"step {at} of {len(plan.steps)}: set NODE_IPS of ovn-central" in result.stderr
+    assert "kubectl set env deployment/ovn-central" in result.stderr
+    assert f"step {at + 1} of {len(plan.steps)}: roll pod 1 of 3" in result.stderr
     monkeypatch.undo()
 
 

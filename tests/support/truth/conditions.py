@@ -14,6 +14,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.executors.sim.machine import SimulatedMachine
 from harness.procedures.steps import CONTROLLER
 from tests.support.fake_kube.commands import Kubectl as Commands
+from tests.support.truth.address_lists import is_acceptable_list
 from tests.support.truth.lab import Lab
 from tests.support.truth.random_choices import RandomChoices
 
@@ -335,6 +336,8 @@ def client_drift(lab: Lab, draw: RandomChoices) -> ClusterProblem | None:
         return None
     kind, name = draw.choice("workload", (("Deployment", CONTROLLER), ("DaemonSet", "ovs-ovn")))
     value = listed[1:] if draw.percent("fewer", 50) else (*listed, "172.18.0.99")
+    if is_acceptable_list(kind, value, listed):
+        value = (listed[0], "172.18.0.99")
     lab.set_env(kind, name, "OVN_DB_IPS", join_list(value))
     lab.sleep(120.0)
     return ClusterProblem("OVN_DB_IPS mismatch", (name,), evidence_sets("workloads"))

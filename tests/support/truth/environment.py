@@ -30,6 +30,7 @@ from harness.procedures.steps.kubectl_ko import find_leader_pod
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import START_TIME, LabApi, LabJob
+from tests.support.truth.address_lists import is_acceptable_list
 from tests.support.truth.lab import Lab
 from tests.support.truth.pasting import OutputCapturer
 
@@ -294,7 +295,8 @@ class CliEnvironment:
         if central is not None and central.paused:
             problems.append("ovn-central's rollout is paused")
         for workload in view.workloads:
-            if "OVN_DB_IPS" in workload.env and set(split_list(workload.env["OVN_DB_IPS"])) != listed:
+            value = workload.env.get("OVN_DB_IPS")
+            if value is not None and not is_acceptable_list(workload.kind, split_list(value), listed):
                 problems.append(f"OVN_DB_IPS of {workload.name} differs from NODE_IPS")
         return problems
 

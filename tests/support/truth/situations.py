@@ -17,6 +17,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.runner import Runner
 from harness.tape import Tape
+from tests.support.truth.address_lists import is_acceptable_list
 from tests.support.truth.conditions import (
     BAD_RELEASES,
     CONDITIONS,
@@ -238,9 +239,8 @@ def interrupted_change_problems(lab: Lab, own: tuple[str, ...]) -> tuple[Cluster
     listed = set(view.node_ips)
     configured = [set(health.member_hosts(view, database)) for database in DATABASES]
     labelled = {node.address for node in view.labelled()}
-    client_addresses = [
-        set(split_list(candidate.env["OVN_DB_IPS"])) for candidate in view.workloads if "OVN_DB_IPS" in candidate.env
-    ]
+    clients = [(item.kind, split_list(item.env["OVN_DB_IPS"])) for item in view.workloads if "OVN_DB_IPS" in item.env]
+    client_addresses = [set(value) for kind, value in clients if not is_acceptable_list(kind, value, listed)]
     central = view.workload("ovn-central")
     templates = {pod.template for pod in view.pods_of("ovn-central") if pod.active}
     if central is not None and (central.paused or len(templates) > 1):

@@ -36,7 +36,7 @@ ARGUMENTS = {
     **dict.fromkeys(("address", "leaver", "newcomer"), ADDRESSES),
     **dict.fromkeys(("addresses", "down", "following"), tuples_of(ADDRESSES)),
     "apart": st.just(()) | st.tuples(ADDRESSES, ADDRESSES),
-    **dict.fromkeys(("gone", "founded"), tuples_of(NODES)),
+    **dict.fromkeys(("gone", "founded", "deferred"), tuples_of(NODES)),
     **dict.fromkeys(("file", "digest"), TEXTS),
     **dict.fromkeys(("number", "total", "at_once"), st.integers(1, 7)),
     **dict.fromkeys(

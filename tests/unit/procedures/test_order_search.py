@@ -79,12 +79,13 @@ def test_only_member_stays_in_node_ips_until_new_node_has_joined() -> None:
 
 @pytest.mark.parametrize("members", [3, 4, 5, 6, 7])
 def test_removal_order_is_same_for_all_cluster_sizes(members: int) -> None:
-    """Only the position of the old node's own restart varies, so it is left out of the comparison."""
-    verbs = [
-        item.verb for item in commands(change(members, "remove")) if item != ModelCommand(CommandKind.ROLL, members - 1)
-    ]
+    """Only the position of the old node's own restart varies. The node is unlabeled directly before it."""
+    order = commands(change(members, "remove"))
+    own_restart = order.index(ModelCommand(CommandKind.ROLL, members - 1))
+    assert order[own_restart - 1] == ModelCommand(CommandKind.UNLABEL, members - 1)
+    verbs = [item.verb for item in (*order[: own_restart - 1], *order[own_restart + 1 :])]
     before, after = (
-        (CommandKind.HOLD, CommandKind.KEEP, CommandKind.UNLABEL, CommandKind.LIST),
+        (CommandKind.HOLD, CommandKind.KEEP, CommandKind.LIST),
         (CommandKind.KICK_NB, CommandKind.KICK_SB, CommandKind.SCALE),
     )
     assert verbs == [*before, *[CommandKind.ROLL] * (members - 1), *after, CommandKind.RELEASE]
@@ -156,7 +157,7 @@ class KicksLast(OrderSearch):
 @pytest.mark.parametrize(
     ("forced", "members", "verb", "steered", "forced_cost", "best_cost"),
     [
-        (KicksFirst, 3, "remove", True, (60, 6, 2), (0, 96, 3)),
+        (KicksFirst, 3, "remove", True, (60, 7, 2), (0, 96, 3)),
         (KicksFirst, 5, "remove", True, (0, 120, 4), (0, 0, 5)),
         (KicksLast, 3, "replace", True, (0, 62, 3), (0, 62, 2)),
         (KicksLast, 4, "remove", False, (0, 180, 7), (0, 90, 3)),

@@ -33,6 +33,7 @@ VALID_VALUES: dict[str, tuple[object, object]] = {
     "addresses": ((AT_A, AT_B, AT_C), (AT_A, AT_B)),
     **dict.fromkeys(("apart", "down", "following"), ((), (AT_A, AT_C))),
     **dict.fromkeys(("gone", "founded"), ((), ("other",))),
+    "deferred": ((), ("ovs-ovn",)),
     "database": (Database.NB, Database.SB),
     "databases": (("nb",), ("sb",)),
     "kind": ("Deployment", "DaemonSet"),
@@ -212,6 +213,7 @@ def build_views() -> list[ClusterView]:
         healthy(3, 1).put_workload("ovs-ovn", strategy="OnDelete").set_env("ovs-ovn", "OVN_DB_IPS", AT_A),
         healthy(3, 1).kubernetes(1, 27).tell(Database.NB, A, servers=with_unresponsive),
         healthy(3, 1).half_removed(C),
+        healthy(3, 1).set_env("ovs-ovn", "OVN_DB_IPS", f"{AT_A},{AT_B}"),
         healthy(3, 1).kill(C).rollout_halfway((AT_A, AT_B), ()),
     ]
     return [cluster.view() for cluster in clusters]

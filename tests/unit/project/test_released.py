@@ -142,6 +142,8 @@ SCENARIOS = [
     for path in read_scenarios(commit)
     if path.startswith("scenarios/test_") and path != "scenarios/test_corpus.py"  # The corpus tests the project itself.
 ]
+CORRECTED_SCENARIO = "scenarios/test_remove.py::test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes"
+"""Released versions of this scenario expect a refusal that was caused by unlabeling the old node too early."""
 
 
 @pytest.mark.sampled("released scenarios", 8)
@@ -155,7 +157,7 @@ def test_released_scenario_passes(commit: str, path: str, tmp_path: Path) -> Non
     (tmp_path / "tests" / "tiers.toml").touch()  # Since ea76eb52, conftest.py loads a plugin that reads this file.
     (tmp_path / "less_gc.py").write_text("import gc\ngc.set_threshold(100_000)\n")  # as in our own conftest.py
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
-    command += ["-p", "less_gc"]
+    command += ["-p", "less_gc", "--deselect", CORRECTED_SCENARIO]
     env = {name: value for name, value in os.environ.items() if name != "OVN_SAMPLE"} | {"PYTHONPATH": str(ROOT)}
     ran = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     assert ran.returncode == 0, ran.stdout[-5000:]

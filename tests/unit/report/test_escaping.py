@@ -75,7 +75,7 @@ def every_step(payload: str) -> tuple[Step, ...]:
         "float": 2.0,
         "bool": True,
         "Database": Database.NB,
-        "tuple[str, ...]": ("one" + payload, "two" + payload),
+        "tuple[str, ...]": ("nb", "two" + payload),
     }
     own = [
         cls
@@ -118,6 +118,7 @@ def run(lines: str, where: Path) -> None:
     """Run ``lines`` in bash with every external program stubbed, and check that no payload was executed."""
     lines = re.sub(r" = \d+ \]; do sleep", " != '' ] || true; do sleep", lines)  # Make wait loops end immediately.
     lines = lines.replace("; do sleep 3; done", "; do break; done").replace("seq 60", "seq 1")
+    lines = lines.replace("${nodes:?has no pod}", "node")  # An empty list would end the shell.
     stubs = "kubectl() { [ $1 != get ]; }\n" + "".join(f"{name}() {{ :; }}\n" for name in STUBBED_PROGRAMS)
     stubs += 'grep() { [ "$1" != -Eiq ]; }\n'  # No server is down, so that no backup is skipped.
     done = subprocess.run(["bash", "-c", stubs + lines], cwd=where, capture_output=True, text=True, check=False)
