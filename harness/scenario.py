@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster._explanation import Explanation
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -25,6 +26,7 @@ from harness.procedures._node_stop import check_live_stop
 from harness.procedures._stop_checks import is_allowed
 from harness.procedures.plan import Plan
 from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
+from harness.report._switch_text import format_run_restarts
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
 from harness.runner import Pace, Progress, RunResult
 from harness.runner._explain.failure import FailureExplainer
@@ -115,6 +117,8 @@ class Outcome:
     monitor: Monitor
     quorum_losses: tuple[QuorumLoss, ...] = ()
     _session: ScenarioExecutor | None = field(default=None, repr=False, compare=False)
+    switch_restarts: SwitchRestarts | None = None
+    """The restarts of the ovs-ovn pods, or None if they were not measured."""
 
     def stall(self, database: Database = Database.NB) -> float:
         """Return the longest time, in seconds on the executor's clock, for which ``database`` acknowledged no write."""
@@ -321,7 +325,8 @@ def _run_with_client(session: ScenarioExecutor, plan: Plan, run: Callable[[], At
     conditions = _classify_conditions(session, had_faults=_count_faults(executor) > earlier_faults)
     session._finish()
     _record_metrics(session, plan, conditions, history)
-    return Outcome(attempt.result, history, end, session.worst, session.monitor, tuple(session.quorum_losses), session)
+    losses, restarts = tuple(session.quorum_losses), session.observer.read_switch_restarts()
+    return Outcome(attempt.result, history, end, session.worst, session.monitor, losses, session, restarts)
 
 
 def _record_metrics(session: ScenarioExecutor, plan: Plan, conditions: RunConditions, history: History) -> None:
@@ -459,6 +464,16 @@ def assert_quorum_never_lost(outcome: Outcome) -> None:
         explanation = outcome._session._explain_quorum_loss()
         lines = [*explanation.lines(), "", "all quorum losses:", *(f"  {line}" for line in lines)]
     raise AssertionError("\n".join(lines))
+
+
+def assert_flows_handed_over(outcome: Outcome) -> None:
+    """Assert that no ovs-ovn pod of a surging DaemonSet restarted without a flow handover.
+
+    Nodes that were down are not counted. The assertion also fails if the restarts were not measured.
+    """
+    __tracebackhide__ = True
+    if outcome.switch_restarts is None or outcome.switch_restarts.skipped_handovers:
+        raise AssertionError("\n".join(format_run_restarts(outcome.switch_restarts)))
 
 
 def wait_until_healthy(executor: LabExecutor, down: tuple[str, ...] = ()) -> None:

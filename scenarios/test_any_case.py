@@ -27,3 +27,5 @@ def test_guarded_procedures_are_safe_with_up_to_two_faults(ovn_backend: str, cas
     summary = single_run.run(case, ovn_backend)
     event(summary.verdict.value)
     assert summary.verdict is not Verdict.UNSAFE, summary.reasons
+    assert summary.switch_restarts is not None
+    assert summary.switch_restarts.skipped_handovers == 0

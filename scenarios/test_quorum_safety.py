@@ -152,6 +152,8 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
     # * No step stops or removes a server unless the remaining live members are a majority, even during a fault.
     # * In the end, both databases, the node labels, NODE_IPS and the clients list exactly the same members.
     scenario.assert_end(outcome)
+    # If the ovs-ovn DaemonSet surges, every running node keeps a Ready ovs-ovn pod.
+    scenario.assert_flows_handed_over(outcome)
     return len(outcome.end.expected)
 
 
@@ -185,6 +187,7 @@ def test_add_is_quorum_safe(
 
 @given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
 @example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
+@example(members=3, role="dead", install="v1.16, chart v2", schedule=None, fault=None)
 def test_replace_is_quorum_safe(
     ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:

@@ -80,7 +80,16 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         release=_container_release(spec, container),
         unready_since=changed - origin if changed is not None and since is None else None,
         init_container=str(_find_failing_init_container(status).get("name", "")),
+        deleted=_read_deletion_time(meta, origin),
     )
+
+
+def _read_deletion_time(meta: Object, origin: float) -> float | None:
+    """Return the time of the deletion request. ``deletionTimestamp`` is the end of the grace period."""
+    grace = meta.get("deletionGracePeriodSeconds")
+    if not isinstance(grace, int) or (deadline := parse_timestamp(meta.get("deletionTimestamp"))) is None:
+        return None
+    return deadline - grace - origin
 
 
 def _container_release(pod_spec: Object, container: str) -> str:

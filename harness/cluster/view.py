@@ -259,6 +259,7 @@ class Pod:
         release: The Kube-OVN release in the tag of its image, or "" if unknown.
         unready_since: The time at which the Ready condition last became false, or None if it is true or unknown.
         init_container: The name of the init container that keeps the pod from starting, or "".
+        deleted: The time at which the pod's deletion was requested, or None if it is not terminating or unknown.
     """
 
     name: str
@@ -282,6 +283,7 @@ class Pod:
     release: str = field(default="", repr=False, compare=False)
     unready_since: float | None = field(default=None, repr=False, compare=False)
     init_container: str = field(default="", repr=False, compare=False)
+    deleted: float | None = field(default=None, repr=False, compare=False)
 
     @property
     def active(self) -> bool:

@@ -15,6 +15,7 @@ from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
 from harness.cluster._pod_stops import PodStop, StopReason
+from harness.cluster._switch_restarts import SwitchReader
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -23,6 +24,7 @@ from harness.cluster.names import CONTROLLER
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
+from harness.executors._switch_watch import SwitchWatch
 from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
 from harness.executors.base import ClusterExecutor, ObjectSnapshot
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
@@ -213,6 +215,11 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         with self.guard():
             stops = [stop for stop in self.kube.pod_stops if stop.app == CENTRAL]
         return tuple(PodStop(stop.at - self._origin, stop.node, StopReason(stop.reason.value)) for stop in stops)
+
+    def watch_switches(self) -> SwitchReader:
+        """Return a reader for the restarts of ovs-ovn pods from now on."""
+        with self.guard():
+            return SwitchWatch(self.kube).counter.read
 
     def client(self) -> Client:
         return self._client

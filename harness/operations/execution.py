@@ -108,6 +108,7 @@ def run(
         forecast_tolerance=plan.lowest_tolerance(session.before) if session.before is not None else {},
         recorder=recorder,
         unobserved=unobserved,
+        switch_restarts=session.observer.read_switch_restarts(),
     )
 
 

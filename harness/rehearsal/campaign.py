@@ -16,6 +16,7 @@ from itertools import islice, takewhile
 
 from harness import executors
 from harness.cluster import ClusterView
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError, PlanStale
@@ -125,6 +126,7 @@ class Rehearsal:
         again: The result of repeating some runs to check that the simulation is deterministic.
         changing: The titles of the steps that modify the cluster, by step number.
         exposure: The steps during which the cluster cannot tolerate a failure.
+        switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
     """
 
     case: Case
@@ -144,6 +146,7 @@ class Rehearsal:
     again: DeterminismCheck = field(default_factory=DeterminismCheck)
     changing: Mapping[int, str] = field(default_factory=dict)
     exposure: Exposure | None = None
+    switch_restarts: SwitchRestarts | None = None
 
     @property
     def complete(self) -> bool:
@@ -229,6 +232,7 @@ class RehearsalCases:
         fault_names: The names of the selected faults.
         mutating_steps: The titles of the steps that modify the cluster, by step number.
         exposure: The steps during which the cluster cannot tolerate a failure.
+        switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
     """
 
     cases: Iterable[Case]
@@ -239,6 +243,7 @@ class RehearsalCases:
     mutating_steps: Mapping[int, str]
     estimate: Estimate = field(default=Estimate(0.0, 1))
     exposure: Exposure | None = None
+    switch_restarts: SwitchRestarts | None = None
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -424,6 +429,7 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     cases = RehearsalCases.build(request, single_faults.find_injection_points(request.case))
     cases = replace(cases, estimate=_estimate(request, cases, time.process_time() - started))
     cases = replace(cases, exposure=measure_exposure(request.case))
+    cases = replace(cases, switch_restarts=single_run.run(request.case).switch_restarts)
     if request.backend != "sim":
         translated = translate_to_backend(request.case, request.backend).wanted
         cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))
@@ -469,6 +475,7 @@ def run_rehearsal(
         again=classifier.confirmations.add_differences(repeated),
         changing=cases.mutating_steps,
         exposure=cases.exposure,
+        switch_restarts=cases.switch_restarts,
     )
 
 

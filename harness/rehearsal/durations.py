@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
 from harness.cluster._running_releases import select_simulated_release
@@ -12,6 +12,7 @@ from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import WaitTimeout
+from harness.procedures._switch_forecast import SwitchForecast, forecast_switch_restarts
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 
@@ -31,6 +32,7 @@ class Durations:
         unavailable_reason: The reason why no durations are available.
         longest_stalls: The longest write stall in nb and in sb.
         sizes: The database sizes that were simulated, or None if they are small or unknown.
+        switches: The restarts of the ovs-ovn pods. They are forecast even if the plan cannot be simulated.
     """
 
     seconds: tuple[float, ...] = ()
@@ -38,6 +40,7 @@ class Durations:
     unavailable_reason: str = ""
     longest_stalls: tuple[float, ...] = ()
     sizes: DatabaseSizes | None = None
+    switches: SwitchForecast | None = field(default=None, compare=False)
 
     @property
     def total(self) -> float:
@@ -59,13 +62,19 @@ RECOVERY_VERBS = ("repair", "readdress", "recover", "restore")
 
 
 def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
-    """Measure the duration of each step of ``plan`` in the simulator.
+    """Measure the duration of each step of ``plan`` in the simulator, and forecast its switch restarts.
 
-    Return :data:`UNKNOWN_DURATIONS` for a recovery, or a plan that failed its preflight checks. Also return it if the
+    The durations are unknown for a recovery, or a plan that failed its preflight checks. They are also unknown if the
     simulator cannot reproduce the cluster's state, for example after an interrupted run.
     """
+    if plan.refusals:
+        return UNKNOWN_DURATIONS
+    return replace(_simulate(plan, view), switches=forecast_switch_restarts(plan.steps, view))
+
+
+def _simulate(plan: Plan, view: ClusterView) -> Durations:
     spec = build_matching_spec(plan, view)
-    if plan.refusals or spec is None or plan.verb in RECOVERY_VERBS:
+    if spec is None or plan.verb in RECOVERY_VERBS:
         return UNKNOWN_DURATIONS
     if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
         return Durations(unavailable_reason=f"files of more than {MAX_SIMULATED_MIB} MiB are too large to simulate")

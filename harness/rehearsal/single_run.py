@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster._explanation import Explanation
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
@@ -141,6 +142,8 @@ class RunSummary:
     """The time during which the quorum of a real cluster was unknown. ``at_zero`` and ``without`` do not include it."""
     skipped_steps: tuple[str, ...] | None = None
     """The procedure's own steps that a handover to the guarded procedure skipped, or None if there was no handover."""
+    switch_restarts: SwitchRestarts | None = None
+    """The restarts of the ovs-ovn pods, or None if they were not measured."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -504,6 +507,7 @@ class RehearsalRun:
             northd_backoff=max(nb, sb) - stall,
             unobserved=self._timeline.seconds_unobserved,
             skipped_steps=self._skipped_steps,
+            switch_restarts=self._oracle.observer.read_switch_restarts(),
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:

@@ -13,6 +13,7 @@ from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import Violation, find_invariant_id
 from harness.rehearsal._exposure import FailureCost
+from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.tagged_text import find_tag
@@ -70,6 +71,7 @@ class RehearsalTally:
         worst: The worst value of each metric, such as the time without quorum. Exempt runs are left out.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
+        skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
     """
 
     def __init__(self) -> None:
@@ -82,6 +84,7 @@ class RehearsalTally:
         self.worst: dict[str, WorstValue] = {}
         self.passed_with_quorum_loss = 0
         self.exposure_cost = FailureCost()
+        self.skipped_handovers = SkippedHandovers()
         self._failures: dict[tuple[str, str], FailureGroup] = {}
         self._attributed_failures: dict[tuple[str, str], FailureGroup] = {}
 
@@ -113,6 +116,7 @@ class RehearsalTally:
     def add(self, summary: RunSummary) -> None:
         self.runs += 1
         self.exposure_cost.add(summary)
+        self.skipped_handovers.add(summary.switch_restarts, summary.case.hits)
         self.verdicts[summary.verdict] += 1
         name = ", ".join(fault.trouble for fault in summary.case.hits) or "none"
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1

@@ -10,6 +10,7 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.single_run import Verdict
 from harness.report._exposure_text import exposure_facts
 from harness.report._rehearsal_results import describe_fault
+from harness.report._switch_text import format_switch_facts
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_text import describe_coverage, describe_gaps
@@ -33,6 +34,8 @@ def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     tally = rehearsal.tally
     for label, text in exposure_facts(rehearsal.exposure, tally.exposure_cost):
         yield _EXPOSURE_LABELS.get(label, label), f"{text[0].upper()}{text[1:]}."
+    for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers):
+        yield label, f"{text}."
     if tally.passed_with_quorum_loss:
         runs = count_noun(tally.passed_with_quorum_loss, "run")
         yield "quorum loss", f"The fault caused quorum loss in {runs} that passed. Writes stop until quorum returns."

@@ -9,7 +9,9 @@ from dataclasses import asdict
 from typing import Any
 
 from harness.cluster import ClusterView, DatabaseCopy
+from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
+from harness.report._switch_text import serialize_restarts
 from harness.report.plan_commands import find_step_location, rollback_commands, step_command_lines
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
 from harness.report.wording import compute_safe_points
@@ -71,4 +73,5 @@ def plan_data(
         for number, row in enumerate(rows, start=1)
     ]
     extra_fields = {"source": source, "assumptions": list(assumptions), "define": None, "forecast": forecast}
-    return {**plan.as_dict(), **extra_fields}
+    restarts = forecast_switch_restarts(plan.steps, view).restarts
+    return {**plan.as_dict(), **extra_fields, "switchRestarts": serialize_restarts(restarts)}

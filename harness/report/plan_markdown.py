@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
+from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
@@ -17,13 +18,13 @@ from harness.procedures.steps import (
     Kick,
     Remove,
     RemoveStale,
-    RestartOutdated,
     RestoreBackup,
     SetEnv,
     Step,
 )
 from harness.rehearsal.durations import estimate_durations, format_minutes
 from harness.report._cluster_identity import ClusterIdentity
+from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.plan_commands import CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.text import check_lines
@@ -195,16 +196,16 @@ def _impact_lines(
 def format_workload_impact(plan: Plan, view: ClusterView, *, counts_nodes: bool = True) -> Iterator[str]:
     """Yield the lines that describe the plan's impact on workloads.
 
-    Kube-OVN's maintainers measured the packet loss during an ovs-ovn restart: one second from outside the cluster
-    (kubeovn/kube-ovn#1420), and a few milliseconds between pods (#2291). The delay for new pods was measured with
-    ``tests/support/lab/pod_startup.py``, because the simulated client keeps writing while kube-ovn-controller restarts.
+    The delay for new pods was measured with ``tests/support/lab/pod_startup.py``, because the simulated client keeps
+    writing while kube-ovn-controller restarts.
     """
-    yield "Running pods keep their connectivity. While writes pause, new pods and Service or policy changes wait."
+    yield "While writes pause, running pods keep their connectivity, but new pods and Service or policy changes wait."
     steps = enumerate(plan.steps, 1)
     if numbers := [number for number, step in steps if isinstance(step, SetEnv) and step.workload == CONTROLLER]:
         when = f"step{'s' * (len(numbers) > 1)} {' and '.join(map(str, numbers))}"
         yield f"{CONTROLLER} restarts at {when}. New pods wait for it, about 10 to 20 s in a small cluster."
-    daemonsets = {step.workload for step in plan.steps if isinstance(step, RestartOutdated)}
-    for workload in (candidate for candidate in view.workloads if candidate.name in daemonsets):
-        nodes = f"{workload.current} node{'s' * (workload.current != 1)}" if counts_nodes else "its nodes"
-        yield f"{workload.name} has a rolling restart on {nodes}. Pods there may lose packets for up to a second."
+    forecast = forecast_switch_restarts(plan.steps, view)
+    if counts_nodes:
+        counts = describe_forecast(forecast) if forecast.restarts is None else describe_restarts(forecast.restarts)
+        yield f"{LABEL}: {counts}."
+    yield from describe_impact(forecast)

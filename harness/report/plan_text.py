@@ -22,6 +22,7 @@ from harness.procedures.steps import (
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
 from harness.report._cluster_identity import ClusterIdentity
+from harness.report._switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,
@@ -168,6 +169,10 @@ def header_lines(
         lines += _labeled_lines("writes", f"pause for up to {text} ({basis}; real pauses can be longer)")
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")
+    if durations.switches is not None:
+        restarts = durations.switches.restarts
+        kind = "warning" if restarts is not None and restarts.without_handover else ""
+        lines += _labeled_lines(LABEL, describe_forecast(durations.switches), kind)
     if plan.order and details:
         lines += _labeled_lines("order", plan.order)
     kinds = {preflight.REFUSED: "alarm", preflight.WARN: "warning"}

@@ -27,6 +27,7 @@ from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report._exposure_text import exposure_data, exposure_lines
+from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.wording import format_count
 from harness.util import compiled
 from harness.util.quoting import clean
@@ -167,6 +168,9 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
+    lines += [
+        f"{label}: {text}" for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers)
+    ]
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
         lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"]
@@ -440,6 +444,8 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "faultsChosen": list(rehearsal.troubles),
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
         "worst": worst_metrics_data(tally),
+        "switchRestarts": serialize_restarts(rehearsal.switch_restarts),
+        "runsWithSkippedHandovers": tally.skipped_handovers.runs,
         "exposure": exposure_data(
             rehearsal.exposure, tally.exposure_cost, lambda case: replay_command(case, rehearsal.options)
         ),
@@ -479,6 +485,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "secondsToleratingNothing": summary.at_zero,
         "secondsWithoutMajority": summary.without,
         "endsWithoutQuorum": summary.ends_without_quorum,
+        "switchRestarts": serialize_restarts(summary.switch_restarts),
         "explanation": summary.explanation.as_dict() if summary.explanation is not None else None,
         "story": [{"at": at, "what": message} for at, message in summary.story],
         "replay": replay_command(summary.case, options),

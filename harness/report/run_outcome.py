@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import DATABASES, Database, backup_file
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
@@ -15,6 +16,7 @@ from harness.executors import LAB_BACKENDS
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
 from harness.procedures.steps._restore import FollowUp
+from harness.report._switch_text import format_run_restarts, serialize_restarts
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
 from harness.runner.end_check import EndCheckResult
@@ -34,6 +36,7 @@ class RunOutcome:
         forecast_tolerance: The plan's forecast of ``lowest_tolerance``.
         recorder: The recorded events of the run.
         unobserved: The start and end of each period in which a database's quorum was unknown.
+        switch_restarts: The restarts of the ovs-ovn pods, or None if they were not measured.
     """
 
     plan: Plan
@@ -51,6 +54,7 @@ class RunOutcome:
     forecast_tolerance: Mapping[str, int] = field(default_factory=dict)
     recorder: RunRecorder | None = None
     unobserved: Mapping[Database, Sequence[tuple[float, float]]] = field(default_factory=dict)
+    switch_restarts: SwitchRestarts | None = None
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -111,6 +115,8 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
         lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
     lines += _unobserved_lines(run)
+    if run.exit_code is not ExitCode.REFUSED:
+        lines += format_run_restarts(run.switch_restarts)
     lines += [
         f"{'outage: ' if predicted else 'OUTAGE: '} {message}"
         for message, predicted in run.quorum_loss_messages.items()
@@ -223,6 +229,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "steps": steps,
         "client": client or None,
         "lowestMargin": dict(run.lowest_tolerance),
+        "switchRestarts": serialize_restarts(run.switch_restarts),
         "unobserved": {
             database.value: [{"from": round(start, 3), "until": round(end, 3)} for start, end in periods]
             for database, periods in run.unobserved.items()

@@ -8,6 +8,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from harness.cluster import Database
 from harness.cluster._pod_stops import PodStop, read_pod_stops
 from harness.cluster._quorum import QuorumReader, watch_quorum
+from harness.cluster._switch_restarts import SwitchReader, watch_switches
 from harness.cluster.faults import FaultKind
 from harness.executor import (
     BackupRestores,
@@ -160,6 +161,9 @@ class ExecutorWrapper:
 
     def watch_quorum(self) -> QuorumReader | None:
         return watch_quorum(self.inner)
+
+    def watch_switches(self) -> SwitchReader:
+        return watch_switches(self.inner)
 
     def pod_stops(self) -> Sequence[PodStop] | None:
         return read_pod_stops(self.inner)

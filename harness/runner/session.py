@@ -15,6 +15,7 @@ from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._quorum import watch_quorum
+from harness.cluster._switch_restarts import watch_switches
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
@@ -119,6 +120,7 @@ class Observer:
         self.last: ClusterView | None = None
         self.trace: RunTrace | None = None
         """The record from which a failure can be explained. Set it before the run to enable tracing."""
+        self.read_switch_restarts = watch_switches(lab)
         self._read_quorum = watch_quorum(lab)
         self._recorder: RunRecorder | None = None
         monitor.context.has_quorum_events = self._read_quorum is not None

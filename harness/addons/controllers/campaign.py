@@ -28,10 +28,12 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent
 from harness.addons.lab.practice_report import abbreviate
 from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.cluster._switch_restarts import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import campaign, is_cancelled
+from harness.report._switch_text import format_run_restarts, serialize_restarts
 from harness.report.page.svg import format_time
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
@@ -422,6 +424,7 @@ def _format_report(
         with_faults = ", ".join(fault_summary) or "not run"
         yield f"{entry.name:{width}}{without_controller:15}{_baseline_verdict(entry):12}{with_faults}"
     yield ""
+    yield from format_run_restarts(find_worst_restarts(entry.calm.switch_restarts for entry in results))
     account = results[0].calm.service_account
     yield f"permissions: {f'ServiceAccount {account}' if account else 'unrestricted'}"
     yield from (
@@ -497,6 +500,7 @@ def _report_data(
             "fault": str(outcome.injected_fault) if outcome.injected_fault else None,
             "reasons": reasons,
             "digest": outcome.digest,
+            "switchRestarts": serialize_restarts(outcome.switch_restarts),
         }
         skipped = {"notApplied": list(outcome.unsupported_objects), "webhooksNotCalled": list(outcome.webhooks)}
         return {**results, "refused": list(outcome.denied_requests), **skipped, **failure_details}

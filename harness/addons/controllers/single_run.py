@@ -35,6 +35,7 @@ from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.state_dirs import HOST, KUBECONFIG
 from harness.addons.runbooks.execution.script_run import SandboxLab, open_sandbox_lab
 from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
@@ -254,6 +255,7 @@ class ControllerRun:
     """The objects that configure a webhook, whether from the manifests or the controller. A lab never calls them."""
     event_started_at: float = 0.0
     """The time at which the event started."""
+    switch_restarts: SwitchRestarts | None = None
 
 
 def select_suspect_changes(changes: Sequence[RecordedRequest]) -> list[RecordedRequest]:
@@ -451,6 +453,7 @@ def run_controller(
             else "",
             denied_requests=tuple(str(act) for _, act in lab.server.access.refused),
             event_started_at=start,
+            switch_restarts=lab.practice.observer.read_switch_restarts(),
             unsupported_objects=tuple(running.unsupported_objects) if running else (),
             webhooks=_find_webhooks(lab),
             event_steps=tuple(lab.practice.infrastructure.log),

@@ -20,7 +20,7 @@ MAX_QUORUM_LOSS_INCREASE = 0.0
 def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
     """Return the result ``new`` with a list of the metrics in which it is worse than the baseline result ``old``.
 
-    Durations are compared only for clusters on which both procedures ran.
+    Durations and restarts are compared only for clusters on which both procedures ran.
     """
     new.baseline_name, new.baseline_metrics = old.subject.label, old.metrics
     new.compared_runs = min(new.runs, old.runs)
@@ -52,6 +52,13 @@ def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
         if worst is not None and now[worst] > before[worst] + allowed:
             cluster = descriptions.get(worst, worst)
             regressions.append(f"{label} rose from {before[worst]:.0f} s to {now[worst]:.0f} s on {cluster}")
+    for variant, restarts in current.switch_restarts.items():
+        previous = baseline.switch_restarts.get(variant)
+        if restarts is not None and previous is not None and restarts.without_handover > previous.without_handover:
+            counts = f"from {previous.without_handover} to {restarts.without_handover}"
+            cluster = descriptions.get(variant, variant)
+            regressions.append(f"the ovs-ovn restarts without flow handover rose {counts} on {cluster}")
+            break
     new.regressions = tuple(regressions)
     return new
 

@@ -13,10 +13,12 @@ from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster._explanation import Explanation
+from harness.cluster._switch_restarts import SwitchRestarts, find_worst_restarts
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall
+from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -115,6 +117,8 @@ class GateMetrics:
     Durations are the maximum over the fault-free runs on each cluster, in simulated seconds. ``pass_percent`` is the
     percentage of runs that passed, excluding exempt runs and runs whose fault had no effect. ``stall_seconds`` is the
     whole write stall, and ``limited_stall_seconds`` is the part to which the limit applies.
+
+    ``switch_restarts`` has the most disruptive fault-free run on each cluster. ``skipped_handovers`` covers all runs.
     """
 
     stall_seconds: Mapping[str, float]
@@ -123,6 +127,8 @@ class GateMetrics:
     pass_percent: float
     lowest_tolerance: int
     limited_stall_seconds: Mapping[str, float] = field(default_factory=dict)
+    switch_restarts: Mapping[str, SwitchRestarts | None] = field(default_factory=dict)
+    skipped_handovers: SkippedHandovers = field(default_factory=SkippedHandovers)
 
 
 @dataclass(slots=True)
@@ -399,12 +405,17 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
     limited_stall: dict[str, float] = {}
     at_zero: dict[str, float] = {}
     without_quorum: dict[str, float] = {}
+    restarts: dict[str, SwitchRestarts | None] = {}
     for shape, summary in fault_free:
         key = str(shape)
         stall[key] = max(stall.get(key, 0.0), *summary.stalls)
         limited_stall[key] = max(limited_stall.get(key, 0.0), summary.stall_without_backoff)
         at_zero[key] = max(at_zero.get(key, 0.0), summary.at_zero)
         without_quorum[key] = max(without_quorum.get(key, 0.0), summary.without)
+        restarts[key] = find_worst_restarts((restarts.get(key), summary.switch_restarts))
+    skipped = SkippedHandovers()
+    for summary, _ in effective:
+        skipped.add(summary.switch_restarts, summary.case.hits)
     lowest = min((summary.lowest for _, summary in fault_free), default=0)
     pass_percent = 100.0 * passed / len(effective) if effective else 100.0
-    return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall)
+    return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall, restarts, skipped)

@@ -40,6 +40,7 @@ from harness.errors import BadInput, ExitCode
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal._exposure import FailureCost
+from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
@@ -47,6 +48,7 @@ from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
 from harness.report._exposure_text import exposure_data, exposure_facts
+from harness.report._switch_text import format_run_restarts, format_switch_facts, serialize_restarts
 from harness.report.json_data import dump
 from harness.report.rehearsal_text import event_log_lines, summary_data
 from harness.runner._explain.remedies import CHECK_BEFORE_STOP
@@ -419,6 +421,7 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
     if form == "json":
         return dump(summary_data(summary, words)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
+    report += format_run_restarts(summary.switch_restarts)
     report += [f"method:  {clean(format_execution_method(result.way))}", "output:", *_output_tail(result)]
     return "\n".join(report), code
 
@@ -446,7 +449,8 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         return report
     report.append(f"faults:  {len(tried.hurt)} of {tried.total} tested, {len(failed)} failed")
     facts = exposure_facts(measure_script_exposure(baseline), _measure_failure_cost(tried))
-    report += [f"{label + ':':<8} {text}" for label, text in facts]
+    switches = format_switch_facts(baseline.judged.switch_restarts, _find_skipped_handovers(tried))
+    report += [f"{label + ':':<8} {text}" for label, text in (*facts, *switches)]
     report += [
         f"SKIPPED: line {command.line or '?'}: not supported by the lab: {clean(command.what)}"
         for command in tried.unsupported_commands
@@ -473,6 +477,14 @@ def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
     return cost
 
 
+def _find_skipped_handovers(tried: ScriptResults) -> SkippedHandovers:
+    skipped = SkippedHandovers()
+    skipped.add(tried.calm.judged.switch_restarts)
+    for hit, result in tried.hurt:
+        skipped.add(result.judged.switch_restarts, (hit,))
+    return skipped
+
+
 def _output_tail(result: ScriptRun) -> list[str]:
     return [f"    {clean(line)}" for line in result.output.splitlines()[-10:]]
 
@@ -495,6 +507,8 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "exposure": exposure_data(
             measure_script_exposure(tried.calm), _measure_failure_cost(tried), lambda case: f"--at {case.hits[0]}"
         ),
+        "switchRestarts": serialize_restarts(tried.calm.judged.switch_restarts),
+        "runsWithSkippedHandovers": _find_skipped_handovers(tried).runs,
         "lost": [str(hit) for hit in tried.lost],
         "branches": [asdict(finding) for finding in tried.branches],
         "refused": [asdict(command) for command in tried.unsupported_commands],

@@ -13,6 +13,7 @@ from harness.addons.lab.machine_events import Infrastructure
 from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC0414
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
+from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster._symptom import with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
@@ -68,6 +69,8 @@ class PracticeResult:
     history: History
     recording: Recording
     lowest_tolerance: Mapping[str, int]
+    switch_restarts: SwitchRestarts | None = None
+    """The restarts of the ovs-ovn pods, or None if they were not measured."""
 
 
 class PracticeSession:
@@ -226,7 +229,7 @@ class PracticeSession:
                 if line
             }
             lowest = {name: min(-1 if servers is None else servers for servers in line) for name, line in lines.items()}
-            return PracticeResult(end, history, recording, lowest)
+            return PracticeResult(end, history, recording, lowest, self.observer.read_switch_restarts())
 
 
 def is_tidiness_violation(violation: str) -> bool:

@@ -12,6 +12,7 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.practice import PracticeResult
 from harness.cluster import DATABASES
 from harness.cluster.recording import RecordedAttempt, RecordedStep
+from harness.report._switch_text import format_run_restarts
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.svg import format_time
 from harness.report.run_outcome import client_lines, end_lines, summary_table
@@ -87,6 +88,7 @@ def summary_lines(
     output += client_lines(result.history, result.end)
     worst = ", ".join(f"{name} {format_margin(value)}" for name, value in result.lowest_tolerance.items())
     output += [f"worst:   lowest observed failure tolerance: {worst}"]
+    output += format_run_restarts(result.switch_restarts)
     return output + end_lines(result.end)
 
 

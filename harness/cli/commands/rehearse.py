@@ -60,6 +60,7 @@ from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
+from harness.report._switch_text import format_run_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.util.signals import block_signals
 
@@ -529,6 +530,7 @@ def _run_once(
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and path is None:
         del event_log[:-1]  # The events were already printed during the run, so print only the last line.
+    event_log[-1:-1] = [f"{'':11}{line}" for line in format_run_restarts(summary.switch_restarts)]
     if summary.has_failed:
         event_log += ["", *explanation_lines(summary)]
     fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}

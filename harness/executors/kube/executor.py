@@ -15,6 +15,7 @@ from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster._quorum import QuorumReader
+from harness.cluster._switch_restarts import RestartCounter, SwitchReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
@@ -100,6 +101,7 @@ class KubernetesExecutor(ClusterExecutor):
         """The time and the result of the latest size query, by pod UID and database."""
         self._northd_probe_reply: Reply | None = None
         self._list_cache: big_cluster.LargeClusterCache | None = None
+        self._restart_counters: list[RestartCounter] = []
         self._tracked_nodes: set[str] = set()
         """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
         self.directories = NodeDirectories(api, found, self._about_to_change, may_create=may_create_pods)
@@ -239,7 +241,18 @@ class KubernetesExecutor(ClusterExecutor):
                 )
         self._rolling = is_rolling(objects.workloads, objects.pods)
         self._addresses_by_node = {node.name: node.address for node in objects.nodes if node.name in objects.central}
+        for counter in self._restart_counters:
+            if self._list_cache is None:
+                counter.record_poll(objects.nodes, objects.pods, objects.workloads)
+            else:  # The ovs-ovn pods of a large cluster are not polled.
+                counter.has_gap = True
         return objects
+
+    def watch_switches(self) -> SwitchReader:
+        """Return a reader for the restarts of ovs-ovn pods that the polls show from now on."""
+        counter = RestartCounter()
+        self._restart_counters.append(counter)
+        return counter.read
 
     def watch_quorum(self) -> QuorumReader:
         """Return a reader for the changes of quorum that the polls show from now on."""

@@ -28,7 +28,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
         "Writes pause for up to ",
         "kube-ovn-controller restarts at steps ",
         "New pods wait for it",
-        "ovs-ovn has a rolling restart on 4 nodes",
+        "ovs-ovn: 0 restarts with flow handover, 4 without",
         "`ovnswap abort --rollback` restores the previous membership",
         "remove 172.18.0.4 from nb. The removed server ID cannot be reused",
         f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4` just before the change",

@@ -22,12 +22,14 @@ from harness.addons.gate.report.text import (
     format_real_replay,
     format_replay_command,
     format_step_changes,
+    format_switch_metrics,
     format_verdict,
     list_verdict_limits,
 )
 from harness.addons.gate.result import GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.cluster.event_tags import Outage
+from harness.report._switch_text import describe_skipped_handovers
 from harness.report.rehearsal_text import event_log_lines, explanation_lines
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -77,6 +79,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
         if result.waived_steps:
             level = "error" if result.has_unaccepted_waiver else "warning"
             yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
+        if warning := describe_skipped_handovers(result.metrics.skipped_handovers):
+            yield _annotation("warning", result, result.subject.line, "flow handover", warning)
         if result.approval:
             yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
         if result.step_changes or result.approval_digest:
@@ -151,6 +155,7 @@ def _format_section(result: GateResult) -> Iterator[str]:
     )
     yield from (f"- {_escape_cell(clean(reason))}" for reason in (*result.reasons, *list_verdict_limits(result)))
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
+    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
     if result.baseline_metrics is not None:
         yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
     if result.incomplete_reason:

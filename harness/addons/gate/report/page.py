@@ -15,6 +15,7 @@ from harness.addons.gate.report.text import (
     format_metrics_line,
     format_replay_command,
     format_stall,
+    format_switch_metrics,
     format_verdict,
     max_over_clusters,
     overall_verdict,
@@ -169,6 +170,7 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
     for result in results:
         prefix = f"{result.subject.label}: " if len(results) > 1 else ""
         yield from ((prefix + label, text) for label, text in format_exposures(result.exposures))
+        yield from ((prefix + label, text) for label, text in format_switch_metrics(result))
         if result.baseline_metrics is not None:
             yield f"baseline: {result.baseline_name}", format_metrics_line(result.baseline_metrics)
 

@@ -27,12 +27,14 @@ from harness.addons.gate.result import (
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
 from harness.addons.runbooks.lint.rules import NO_BACKUP, NOT_REACHED
+from harness.cluster._switch_restarts import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.single_run import Verdict
+from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -92,6 +94,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     if result.runs:
         yield f"metrics: {format_metrics_line(result.metrics)}"
     yield from (f"{label}: {text}" for label, text in format_exposures(result.exposures))
+    yield from (f"{label}: {text}" for label, text in format_switch_metrics(result))
     if result.baseline_metrics is not None:
         compared = f"{result.baseline_name}, in {count_noun(result.compared_runs, 'compared case')}"
         yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({compared})"
@@ -275,6 +278,13 @@ def format_metrics(metrics: GateMetrics) -> list[str]:
     ]
 
 
+def format_switch_metrics(result: GateResult) -> Iterator[tuple[str, str]]:
+    """Yield (label, text) for the restarts of ovs-ovn on the cluster where they are most disruptive."""
+    if result.runs:
+        worst = find_worst_restarts(result.metrics.switch_restarts.values())
+        yield from format_switch_facts(worst, result.metrics.skipped_handovers)
+
+
 def format_stall(metrics: GateMetrics) -> str:
     """Return the longest write stall, and the part to which the limit applies if that is shorter."""
     whole, limited = max_over_clusters(metrics.stall_seconds), max_over_clusters(metrics.limited_stall_seconds)
@@ -450,6 +460,8 @@ def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
         "secondsToleratingNothing": dict(metrics.zero_tolerance_seconds),
         "secondsWithoutMajority": dict(metrics.quorum_loss_seconds),
         "lowestTolerance": metrics.lowest_tolerance,
+        "switchRestarts": {name: serialize_restarts(restarts) for name, restarts in metrics.switch_restarts.items()},
+        "runsWithSkippedHandovers": metrics.skipped_handovers.runs,
     }
 
 

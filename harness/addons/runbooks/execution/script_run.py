@@ -343,6 +343,7 @@ class ScriptRun:
             story=self.event_log,
             digest=hashlib.sha256(repr((case, self.event_log)).encode()).hexdigest()[:16],
             cpu=0.0,
+            switch_restarts=self.judged.switch_restarts,
             ends_without_quorum=self.needs_lost_node or not all(end.leaders.values()),
         )
 
