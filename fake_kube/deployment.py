@@ -164,8 +164,6 @@ class DeploymentController(Watcher):
         if deployment.was_paused and not deployment.paused:
             deployment.last_progress_at = self._api.now()
         deployment.was_paused = deployment.paused
-        if (current := self.new_replicaset(deployment)) is not None:
-            current.min_ready_seconds = deployment.min_ready_seconds
         is_scaling = any(
             rs.desired != deployment.replicas for rs in self._owned_replicasets(deployment) if rs.replicas > 0
         )
@@ -181,6 +179,11 @@ class DeploymentController(Watcher):
                 self._sync_rolling_update(deployment)
         else:
             self._sync_rolling_update(deployment)
+        # A new minReadySeconds affects only the next sync, because the ReplicaSet must first recount its pods.
+        current = self.new_replicaset(deployment)
+        if current is not None and current.min_ready_seconds != deployment.min_ready_seconds:
+            current.min_ready_seconds = deployment.min_ready_seconds
+            self._enqueue(name)
         deployment.observed_generation = deployment.generation
         self._update_status(deployment)
         self._wake_when_available(deployment)

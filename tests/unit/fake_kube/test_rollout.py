@@ -398,3 +398,16 @@ def test_pending_surge_pod_counts_as_unavailable_replica() -> None:
     lab.clock.run(10)
     status = lab.cluster.deployments["ovn-central"].item["status"]
     assert (status["availableReplicas"], status["unavailableReplicas"]) == (3, 1)
+
+
+def test_rollback_starts_before_reused_replicaset_applies_min_ready_seconds() -> None:
+    lab = Lab()
+    lab.central(max_surge=1, max_unavailable=0)
+    lab.set_ips("new")
+    lab.clock.run(5)
+    lab.cluster.patch_deployment("ovn-central", min_ready_seconds=500)
+    lab.clock.run(5)
+    assert lab.nodes_of("new") == "-"
+    lab.set_ips("old")
+    lab.clock.run(5)
+    assert lab.nodes_of("new") == ""

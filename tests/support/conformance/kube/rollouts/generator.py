@@ -111,7 +111,11 @@ class _Generator:
         if is_deployment and self.rng.random() < (0.4 if self._is_paused else 0.15):
             self._is_paused = not self._is_paused
             return Action("set_spec", {"paused": self._is_paused})
-        actions = [Action("set_template", self.rng.randrange(3))]
+        template = self.rng.randrange(3)
+        if is_deployment and self._min_ready_seconds:
+            # Use a new template. A reused ReplicaSet would recount its available pods in a race with the rollout.
+            template = 3 + len(self._history.steps)
+        actions = [Action("set_template", template)]
         if is_deployment:
             actions.append(Action("set_spec", {"replicas": self.rng.choice((0, 2, 2, 3, 3, 4, 4))}))
         if pods := [pod for pod in self._history.state.pods if pod.bound and not pod.terminating]:
