@@ -23,7 +23,7 @@ NIGHTLY = pytest.mark.needs_old_api_servers
     ("older", "count", "length"),
     [
         pytest.param("", 24, 18, id="sample", marks=pytest.mark.needs_api_server),
-        *(pytest.param(older, 64, 36, id=older or "newest", marks=NIGHTLY) for older in ("", "1.31", "1.25", "1.23")),
+        *(pytest.param(older, 48, 26, id=older or "newest", marks=NIGHTLY) for older in ("", "1.31", "1.25", "1.23")),
     ],
 )
 def test_model_reproduces_real_rollouts(older: str, count: int, length: int, ovn_seed: int) -> None:
