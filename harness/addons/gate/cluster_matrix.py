@@ -35,10 +35,15 @@ releases cover four ways of handling database files:
 - It also compares the saved cluster ID with that of the running servers.
 - A leader deletes its database if the cluster has fewer members than NODE_IPS lists.
 """
-CURRENT_PROFILES = (TODAY, EXAMPLE_VERSIONS, *VERSION_PROFILES[2:])
-"""An alternative to :data:`VERSION_PROFILES` that starts with the releases in current use.
+CURRENT_PROFILES = (
+    TODAY,
+    replace(EXAMPLE_VERSIONS, ovs=ovs_patch_release(EXAMPLE_VERSIONS.kube_ovn)),
+    *VERSION_PROFILES[2:],
+)
+"""The default versions of ``ovnswap gate``. Each Kube-OVN release is paired with the OVS that it ships.
 
-It covers the same differences in behavior.
+They cover the same differences in Kubernetes and Kube-OVN as :data:`VERSION_PROFILES`, but every OVS has pre-vote
+support. Saved and exported plans still use :data:`VERSION_PROFILES`, because they may depend on its first entry.
 """
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
