@@ -6,7 +6,7 @@ replacement, a removal and an addition, and the first node leads both databases 
 
 The lab's client inserts a row into nb every second, and polls sb for ovn-northd's copy. It shares no code with the
 runner or its write probe. Each run is done twice: ``before`` moves only the leader of nb, and only if a pod cannot work
-without it, and ``after`` also applies the rules that keep ovn-northd from backing off.
+without it, and ``after`` also moves the leader of sb and hands over ovn-northd's lock.
 """
 
 from __future__ import annotations
@@ -66,9 +66,9 @@ def build_plan(lab: LabExecutor, verb: str, spare: str) -> Plan:
     return guarded.remove(view, old) if verb == "remove" else guarded.replace(view, old, spare)
 
 
-def run(backend: str, design: str, verb: str, seed: int) -> Result:
+def run(backend: str, design: str, verb: str, seed: int, members: int) -> Result:
     """Run one change, and return its longest delay."""
-    spec = ClusterSpec(3, 1, TODAY, time_scale=1.0, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+    spec = ClusterSpec(members, 1, TODAY, time_scale=1.0, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
     tape = Tape(seed=seed) if backend == "sim" else None
     with Lab(backend).closing(spec, tape) as lab, ExitStack() as patches:
         if design == "before":
@@ -98,6 +98,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=21, help="the number of changes for each design")
     parser.add_argument("--jobs", type=int, default=1, help="the number of labs that run concurrently")
+    parser.add_argument("--members", type=int, default=3, help="the initial number of members")
     parser.add_argument("--backend", choices=("ovsdb", "sim"), default="ovsdb")
     parser.add_argument("--verbs", nargs="+", choices=VERBS, default=VERBS)
     parser.add_argument("--designs", nargs="+", choices=DESIGNS, default=DESIGNS)
@@ -105,7 +106,7 @@ def main() -> int:
     started, results, failures = time.monotonic(), [], 0
     with ProcessPoolExecutor(options.jobs) as pool:
         futures = [
-            pool.submit(run, options.backend, design, options.verbs[seed % len(options.verbs)], seed)
+            pool.submit(run, options.backend, design, options.verbs[seed % len(options.verbs)], seed, options.members)
             for seed in range(options.runs)
             for design in options.designs
         ]
@@ -119,6 +120,7 @@ def main() -> int:
     print_table(results)
     cpu = sum(os.times()[:4])
     print(f"{failures} runs failed; {time.monotonic() - started:.0f} s of wall time, {cpu:.0f} s of CPU time")
+    print(f"load average of the last five minutes: {os.getloadavg()[1]:.1f}")
     return 1 if failures else 0
 
 

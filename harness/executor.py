@@ -219,6 +219,12 @@ def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
     return read(pod, lines) if read is not None else Reply(1, "this backend does not provide logs")
 
 
+def control_northd(executor: Executor, node: str, *commands: str) -> Reply:
+    """Call the optional method :meth:`NorthdControl.control_northd`. The reply fails if the executor lacks it."""
+    send = find_optional_method(executor, NorthdControl.control_northd)
+    return send(node, *commands) if send is not None else Reply(1, "this backend cannot control ovn-northd")
+
+
 class NodeCommands(Protocol):
     """Further operations that an operator or a runbook performs. Labs that simulate Kubernetes support them."""
 
@@ -326,6 +332,16 @@ class ElectionTimers(Protocol):
 
     def save_election_timer(self, database: Database, milliseconds: int | None) -> None:
         """Store a timer in an annotation of the ovn-central Deployment, or remove the annotation for None."""
+
+
+class NorthdControl(Protocol):
+    """An optional method that decides which ovn-northd is active. It changes neither Raft nor Kubernetes."""
+
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        """Send each of ``commands`` (``status``, ``pause`` or ``resume``) to the ovn-northd on ``node``.
+
+        A failed command does not prevent the next one. The reply has the exit code of the last command.
+        """
 
 
 class FileContents(Protocol):

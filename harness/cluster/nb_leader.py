@@ -14,8 +14,8 @@ early too. The back-off starts after one attempt at each address, and doubles fr
 no procedure can control which successor OVSDB chooses.
 
 ``harness.runner.start_guard`` applies these rules before each step and at each poll, so a stall lasts longer if exec
-is slow. ``harness.procedures.steps.leadership`` applies them before a member stops. It also moves the leader of sb to
-the new node before the leader of nb restarts, unless sb is larger than about 45 MiB (90 MiB since OVS 3.3).
+is slow. ``harness.procedures.steps.leadership`` applies them before a member stops. If that member is a leader, it
+also hands ovn-northd's lock to a pod that lists the new node (see ``harness.cluster._northd_lock``).
 
 OVS 3.1 before 3.1.5 always chooses the same successor, so leadership can alternate between the old node and the next
 member to restart. The runner then moves it once that member has stopped. If the member's new pod starts first, it can

@@ -21,6 +21,7 @@ from harness.executor import (
     Timing,
     check_conversion,
     check_member_file,
+    control_northd,
     previous_log,
 )
 
@@ -118,6 +119,10 @@ class ExecutorWrapper:
         return check_conversion(self.inner, database, node, source)
 
     # -- act ----------------------------------------------------------------------------------------------------
+
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        """Forward the commands without :meth:`perform`, because no property depends on which ovn-northd is active."""
+        return control_northd(self.inner, node, *commands)
 
     kick = _intercepted(Executor.kick)
     move_leadership = _intercepted(Executor.move_leadership)

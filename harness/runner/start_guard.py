@@ -9,6 +9,7 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
+from harness.procedures.steps._northd_handover import can_postpone_nb_transfer
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
 from harness.runner._guard_transfers import mark_transfer
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
@@ -113,6 +114,8 @@ class StartGuard(ExecutorWrapper):
         databases = {db: True for db in unlisted if self._optional_transfers[db] < _MAX_OPTIONAL_TRANSFERS}
         if (self._is_step_acting or Database.NB in unlisted) and nb_leader.unlisted_leader(view) is not None:
             databases[Database.NB] = False
+        if Database.NB in databases and can_postpone_nb_transfer(self.inner, view):
+            del databases[Database.NB]
         return databases
 
     def _transfer_if_unlisted(self, view: ClusterView) -> None:

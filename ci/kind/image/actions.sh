@@ -173,7 +173,9 @@ start_northd() { # start_northd [IP...]: without addresses, connect to the local
   ovn-northd --detach --monitor --no-chdir -vconsole:emer -vsyslog:off -vfile:info --log-file=$LOG/ovn-northd.log \
     "${SSL[@]}" \
     --pidfile=$RUN/ovn-northd.pid --unixctl=$RUN/ovn-northd.ctl --n-threads="${OVN_NORTHD_N_THREADS:-1}" \
-    --ovnnb-db="${servers[nb]:-unix:$(socket nb)}" --ovnsb-db="${servers[sb]:-unix:$(socket sb)}"
+    --ovnnb-db="${servers[nb]:-unix:$(socket nb)}" --ovnsb-db="${servers[sb]:-unix:$(socket sb)}" || return
+  # As in Kube-OVN, `ovn-appctl -t ovn-northd` must find the socket through the pidfile.
+  ln -sf ovn-northd.ctl "$RUN/ovn-northd.$(<$RUN/ovn-northd.pid).ctl"
 }
 
 # Create the global row of each database. A call fails immediately if the local server has no leader.

@@ -19,7 +19,7 @@ from harness.cli.options.common import combine_options, files_argument, source_o
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
-from harness.cluster import DATABASES, ClusterView, NodeFiles, nb_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, utc_now
@@ -32,14 +32,15 @@ from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
-from harness.procedures.steps import ClearFiles, Problem, SetAside, Step
-from harness.procedures.steps.command_lines import find_leader_pod_name, transfer_leadership
+from harness.procedures.steps import ClearFiles, Problem, RollNextPod, SetAside, Step
+from harness.procedures.steps.command_lines import find_leader_pod_name, in_pod, transfer_leadership
+from harness.report._check_commands import move_leader_off
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
 from harness.report.text import check_lines
 from harness.report.wording import format_margin, short_subject
 from harness.runner import Runner
-from harness.util.quoting import clean
+from harness.util.quoting import clean, word
 from harness.util.tagged_text import find_tag
 
 ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
@@ -246,6 +247,21 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
     return lines
 
 
+def _northd_handover_lines(step: Step, view: ClusterView) -> list[str]:
+    """Return the commands that hand over ovn-northd's lock, if ``step`` restarts a leader and needs them."""
+    if not isinstance(step, RollNextPod) or (central := view.workload(CENTRAL)) is None:
+        return []
+    victim = rollout_order.next_victim(view, central)
+    if victim is None or victim.node is None or not _northd_lock.is_handover_needed(view, [victim.node]):
+        return []
+    _, incomplete = _northd_lock.partition_pods(view)
+    script = _northd_lock.build_northd_script(*_northd_lock.REQUEUE)
+    commands = [move_leader_off(view, [victim.node], Database.SB)]
+    commands += [in_pod(view, pod.name, f"sh -c {word(script)}") for pod in incomplete]
+    heading = "  FIRST:     the active ovn-northd may not list the next leader of nb. Hand its lock to an updated pod:"
+    return [heading, *(f"    {clean(command)}" for command in commands)]
+
+
 def pending_condition(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
     """Return the condition that ``step`` is still waiting for, or "" if it is done.
 
@@ -274,6 +290,7 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, 
     lines += _unlisted_leader_lines(view)
     if problem is not None and not step.unseen:
         return [*lines, "  The commands are shown when you check again and the step is safe to run."]
+    lines += _northd_handover_lines(step, view)
     (commands,) = step_command_lines((step,), view)
     location = find_step_location(step, commands)
     heading = ""

@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
+from harness.cluster._northd_lock import build_northd_script
 from harness.cluster._quorum import QuorumReader
 from harness.cluster._switch_restarts import RestartCounter, SwitchReader
 from harness.cluster.addresses import host_of
@@ -380,6 +381,13 @@ class KubernetesExecutor(ClusterExecutor):
             node,
             lambda container: ovsdb_commands.send_command(self.api, container, database, description, *command),
             modifies_cluster=True,
+        )
+
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        # Use a single exec, so that a run that is killed cannot leave ovn-northd paused.
+        script = build_northd_script(*commands)
+        return self._run_in_container(
+            node, lambda container: ovsdb_commands.run(self.api, container, "sh", "-c", script), modifies_cluster=True
         )
 
     def delete_pod(self, pod: str) -> None:

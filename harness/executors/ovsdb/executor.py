@@ -348,6 +348,11 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def send_command(self, database: Database, node: str, *command: str) -> Reply:
         return self._appctl(self.machines.require_machine(node), database, *command)
 
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        socket = self.machines.require_machine(node).northd_control
+        script = f'for command; do ovs-appctl -T {COMMAND_TIMEOUT // 2} -t "$0" "$command"; done'
+        return self._run("sh", "-c", script, str(socket), *commands)
+
     def backup(self, database: Database, via: str) -> Reply:
         directory = self._directory / "backups"
         directory.mkdir(exist_ok=True)

@@ -13,7 +13,7 @@ After a reconnection, it only fetches the recent changes, but the active instanc
 from __future__ import annotations
 
 import hashlib
-from itertools import chain
+from itertools import chain, count
 from math import inf
 
 from fake_raft import Process
@@ -59,6 +59,8 @@ class Session:
         self.server: Process | None = None
         """The server that the session is connected to."""
         self.connected_at = now
+        self.lock_request = now, 0
+        """The time of the request for the lock in sb, and a number that orders the requests made at that time."""
         self.is_usable = False
         """Whether the session is connected to a leader that responds."""
         self._machines = machines
@@ -111,6 +113,7 @@ class Session:
             # The kernel accepts connections for a paused process, so the session waits for its response.
             self.server, self._target, self.is_usable = server, target, not server.paused
             self.connected_at = self.heard_at = now
+            self.lock_request = now, 0
             return
         self._next_attempt_at += self._backoff.next_delay()
 
@@ -127,12 +130,28 @@ class NorthdConnections:
         self._steady_state: tuple[int, list[SimulatedContainer]] | None = None
         """The value of ``network.changes`` and the running instances, if all sessions were usable last time."""
         self._updated_at = 0.0
+        self._request_numbers = count(1)
+
+    def find_holder(self, preferred: SimulatedContainer | None) -> SimulatedContainer | None:
+        """Return the instance that first requested the lock from the leader of sb. ``preferred`` wins a tie."""
+        ranks = {
+            container: (sb.lock_request, container is not preferred)
+            for container, (_, sb) in self._sessions.items()
+            if sb.is_usable and not container.is_northd_paused
+        }
+        return min(ranks, key=ranks.__getitem__, default=None)
+
+    def set_paused(self, container: SimulatedContainer, now: float, *, is_paused: bool) -> None:
+        """Withdraw or repeat an instance's request for the lock. A paused instance keeps its connections."""
+        if container.is_northd_paused and not is_paused and container in self._sessions:
+            _, sb = self._sessions[container]
+            sb.lock_request = now, next(self._request_numbers)
+        container.is_northd_paused = is_paused
+        if self._steady_state is not None:
+            self._steady_state = -1, []  # This matches no state, so the next update is not skipped.
 
     def update(self, now: float, preferred: SimulatedContainer | None) -> bool:
-        """Update all sessions, and return whether the instance that holds the lock is connected to both leaders.
-
-        The instance that connected to the leader of sb first holds the lock. In a tie, ``preferred`` gets it.
-        """
+        """Update all sessions, and return whether the instance that holds the lock is connected to both leaders."""
         world = self._machines.world
         containers = [item for item in self._machines.containers.values() if item.northd and not item.has_exited]
         state, previous, self._updated_at = (world.network.changes, containers), self._updated_at, now
@@ -142,7 +161,6 @@ class NorthdConnections:
             for session in chain.from_iterable(self._sessions.values()):
                 session.heard_at = previous  # The skipped updates would have set this.
         running, is_steady = {}, world.size_model is None
-        holder_rank, holder = (inf, True), None
         for container in containers:
             if container.is_paused:
                 continue
@@ -150,11 +168,13 @@ class NorthdConnections:
             nb.update(now)
             sb.update(now)
             is_steady = is_steady and nb.is_usable and sb.is_usable
-            if sb.is_usable and (rank := (sb.connected_at, container is not preferred)) < holder_rank:
-                holder_rank, holder = rank, (nb, sb)
         self._sessions = running
-        self._steady_state = state if is_steady and running else None
-        return holder is not None and holder[0].is_usable and self._has_recomputed(now, *holder)
+        holder = self.find_holder(preferred)
+        self._steady_state = state if is_steady and holder is not None else None
+        if holder is None:
+            return False
+        nb, sb = running[holder]
+        return nb.is_usable and self._has_recomputed(now, nb, sb)
 
     def _has_recomputed(self, now: float, nb: Session, sb: Session) -> bool:
         """Return whether the active instance has computed sb since it took over, reconnected or waited for sb."""

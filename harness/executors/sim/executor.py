@@ -241,6 +241,10 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             reply = process.transfer_leadership()
         return Reply(reply.code, reply.text)
 
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        replies = [self._northd.control(self._machine(node), command) for command in commands]
+        return replies[-1]
+
     def backup(self, database: Database, via: str) -> Reply:
         server = self._machine(via).server(database)
         if server is None:

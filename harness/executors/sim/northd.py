@@ -6,6 +6,8 @@ from collections.abc import Sequence
 
 from fake_raft import Process
 from harness.cluster import Database
+from harness.cluster._northd_lock import ACTIVE_STATUS
+from harness.executor import Reply
 from harness.executors.sim._northd_connections import NorthdConnections
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import SecondsClock, SimulatedMachine
@@ -69,13 +71,31 @@ class Northd:
             self._holder = next((c for c in containers if self._can_hold_lock(c, leaders)), None)
         return self._holder
 
+    def control(self, machine: SimulatedMachine, command: str) -> Reply:
+        """Run the control command ``status``, ``pause`` or ``resume`` on the instance on ``machine``."""
+        running = (item for item in self._machines.containers.values() if item.northd and not item.has_exited)
+        container = next((item for item in running if item.machine is machine), None)
+        if container is None or container.is_paused:
+            return Reply(1, 'cannot connect to "ovn-northd"')
+        match command:
+            case "status" if container.is_northd_paused:
+                return Reply(0, "Status: paused")
+            case "status":
+                is_active = self._connections.find_holder(self._holder) is container
+                return Reply(0, ACTIVE_STATUS if is_active else "Status: standby")
+            case "pause" | "resume":
+                self._connections.set_paused(container, self._clock.now(), is_paused=command == "pause")
+                self._holder = self._connections.find_holder(self._holder)
+                return Reply(0, "")
+        return Reply(2, f'"{command}" is not a valid command')
+
     def mark_copied(self, rows: Sequence[str]) -> None:
         """Mark these nb rows as already copied before the simulation started."""
         self._done.update(rows)
 
     def _can_hold_lock(self, container: SimulatedContainer, leaders: Leaders) -> bool:
         """Return whether the container's northd is running, lists the sb leader, and is not partitioned."""
-        if container.has_exited or not container.northd:
+        if container.has_exited or not container.northd or container.is_northd_paused:
             return False
         (nb, _), (sb, _) = leaders
         machine, reachable = container.machine, self._machines.is_reachable

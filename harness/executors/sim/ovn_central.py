@@ -58,6 +58,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
     ) -> None:
         super().__init__(machine, pod, profile, clock, exited)
         self.northd = False
+        self.is_northd_paused = False
         self._machines = machines
         self._start_time = clock.now()
 

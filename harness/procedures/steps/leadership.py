@@ -8,14 +8,13 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
 from harness.cluster.addresses import host_of
-from harness.cluster.costs import cluster_costs
 from harness.cluster.health import majority
-from harness.cluster.sizes import database_sizes
 from harness.errors import Inconclusive
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps._northd_handover import hand_over_northd_lock
 from harness.procedures.steps.base import Goal, Problem
 
 SETTLE_TIMEOUT = 120.0
@@ -72,62 +71,69 @@ def request_transfer(executor: Executor, view: ClusterView, database: Database) 
             executor.move_leadership(database, leader[0])
 
 
-_MAX_SB_TRANSFERS = 8
-"""The maximum number of attempts to move the leadership of sb to the new node. OVSDB may never choose that node."""
+_MAX_TIED_TRANSFERS = 4
+"""The maximum number of attempts to move a leader off all tied pods. OVSDB may keep choosing among them."""
 
 _NORTHD_RECONNECT_TIME = 3.5
 """The seconds between those attempts. An ovn-northd that has not reconnected in between doubles its back-off."""
 
 
-def _should_move_sb(view: ClusterView, node: str) -> bool:
-    """Return whether ``node`` leads nb, and another leader of sb would make a transfer of nb harmless.
-
-    With a large sb, the attempts cost more than they save, because ovn-northd recomputes sb after each of them.
-    """
-    if (leader := view.leader(Database.NB)) is None or leader[0] != node:
-        return False
-    if (sizes := database_sizes(view)) and cluster_costs(view).northd_recompute * sizes.sb > _NORTHD_RECONNECT_TIME:
-        return False
-    preferred = nb_leader.preferred_sb_leaders(view)
-    return bool(preferred) and find_leader_hosts(view).get(Database.SB) not in preferred
-
-
-def _protect_northd_from_nb_transfer(executor: Executor, node: str) -> None:
-    """Move the leadership of sb to the new node if ``node`` leads nb and some pods do not list the new node yet.
-
-    OVSDB may choose the new node as the next leader of nb. An active ovn-northd that does not list it would keep the
-    lock and back off. While the new node leads sb, only instances that list every member can hold the lock.
-    """
-    if not _should_move_sb(view := executor.view(), node) or health.all_problems(view):
-        return
+def _move_leader_off(
+    executor: Executor, database: Database, node: str, tied_nodes: Collection[str], timeout: float
+) -> None:
+    """Move the leadership of ``database`` off ``node``, and off ``tied_nodes`` if a few transfers achieve that."""
     transfers, next_transfer_at = 0, executor.now()
 
-    def is_finished() -> bool:
+    def has_moved() -> bool:
         nonlocal transfers, next_transfer_at
         view = executor.view()
-        if view.leader(Database.SB) is None:
+        if (leader := view.leader(database)) is None:
             return False
-        if not _should_move_sb(view, node) or transfers == _MAX_SB_TRANSFERS:
+        is_avoided = leader[0] in tied_nodes and transfers < _MAX_TIED_TRANSFERS
+        if leader[0] != node and not is_avoided:
             return True
         if executor.now() >= next_transfer_at:
-            if health.all_problems(view):
-                return True
-            request_transfer(executor, view, Database.SB)
+            request_transfer(executor, view, database)
             transfers, next_transfer_at = transfers + 1, executor.now() + _NORTHD_RECONNECT_TIME
         return False
 
     with suppress(WaitTimeout):
-        executor.wait(is_finished, 2 * TRANSFER_TIMEOUT, "the new node to lead sb")
+        executor.wait(has_moved, timeout, f"the leadership of {database} to move away from {node}")
+
+
+def _transfer_with_handover(executor: Executor, node: str, tied_nodes: Collection[str], timeout: float) -> bool:
+    """Move both leaders off ``node`` if some pods do not list the new node yet. Return whether that was done.
+
+    OVSDB may choose the new node as the next leader of nb. An active ovn-northd that does not list it would keep the
+    lock and back off, so the lock is handed over before nb moves. sb moves first, because its new leader grants the
+    lock again.
+    """
+    if not _northd_lock.is_handover_needed(executor.view(), (node, *tied_nodes)):
+        return False
+    _move_leader_off(executor, Database.SB, node, tied_nodes, timeout)
+    if not hand_over_northd_lock(executor):
+        return False
+    _move_leader_off(executor, Database.NB, node, tied_nodes, timeout)
+    leaders = map(executor.view().leader, DATABASES)
+    return all(leader is not None and leader[0] != node for leader in leaders)
 
 
 def transfer_leadership_away(
-    executor: Executor, node: str | None, isolated_hosts: tuple[str, ...] = (), timeout: float = TRANSFER_TIMEOUT
+    executor: Executor,
+    node: str | None,
+    isolated_hosts: tuple[str, ...] = (),
+    timeout: float = TRANSFER_TIMEOUT,
+    *,
+    tied_nodes: Collection[str] = (),
 ) -> None:
     """Transfer leadership away from the server on ``node`` before it stops.
 
     OVSDB chooses the new leader, so repeat the transfer until two further conditions hold. The two hosts in
     ``isolated_hosts`` must not lead one database each (see :func:`are_leaders_split`), and the pods that need the
     leader of nb must list it (see :func:`harness.cluster.nb_leader.unlisted_leader`).
+
+    If ovn-northd's lock can be handed to a pod that lists every member, any other member may lead. The leaders then
+    also avoid ``tied_nodes``, whose pods Kubernetes may delete instead of the pod on ``node``.
 
     A timeout is ignored, because stopping a server that is still the leader only delays writes by one election
     timeout.
@@ -150,9 +156,8 @@ def transfer_leadership_away(
             has_leaders and leaving.isdisjoint(after.values()) and not are_leaders_split(after.values(), isolated_hosts)
         )
 
-    if node is None:
+    if node is None or _transfer_with_handover(executor, node, tied_nodes, timeout):
         return
-    _protect_northd_from_nb_transfer(executor, node)
     with suppress(WaitTimeout):
         executor.wait(try_transfer, timeout, f"leadership to move away from {node}")
 

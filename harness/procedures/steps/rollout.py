@@ -397,6 +397,13 @@ def _find_next_victim(view: ClusterView) -> Pod | None:
     return rollout_order.next_victim(view, central) if (central := view.workload(CENTRAL)) is not None else None
 
 
+def _find_tied_nodes(view: ClusterView, victim: Pod) -> list[str]:
+    """Return the nodes whose pods the rollout may delete instead of ``victim``."""
+    if rollout_order.is_deletion_order_certain(view, victim):
+        return []
+    return [pod.node for pod in rollout_order.tied_pods(view, victim) if pod.node is not None]
+
+
 @dataclass(frozen=True)
 class RollNextPod(Step):
     """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
@@ -635,7 +642,8 @@ class RollNextPod(Step):
             ):
                 # Otherwise the rollout may pick a different pod, which may run a leader by then.
                 executor.annotate_pod(victim.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
-            transfer_leadership_away(executor, victim.node if victim is not None and victim.ready else None, self.apart)
+            if victim is not None and victim.ready:
+                transfer_leadership_away(executor, victim.node, self.apart, tied_nodes=_find_tied_nodes(view, victim))
             # Check again, because another member may have failed during the leadership transfer.
             executor.wait(lambda: _can_restart_next(self, executor), SETTLE_TIMEOUT, "all other servers to be healthy")
             if self.stage(executor.view()) is RolloutStage.HELD:

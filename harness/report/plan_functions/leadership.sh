@@ -51,6 +51,18 @@ unlisted_nodes() {
     }'
 }
 
+# can_postpone_transfer ROWS IPS LEADER_IP: succeed if a pod is starting, while
+# IPS, all starting pods and the active ovn-northd list the leader of nb. OVSDB
+# could choose a server that is down, and nb would then wait for an election.
+can_postpone_transfer() (
+  listing=$(echo "$1" | awk -F'|' -v new="$2" -v ip="$3" '
+    function has(list) { return index("," list ",", "," ip ",") }
+    $7 == "" && $5 == "True" && has($8) { out = out " " $1 }
+    $7 == "" && $5 != "True" { if (has($8)) starting++; else blocked++ }
+    END { if (starting && blocked == 0 && has(new)) print out }')
+  northd_status "$listing" | grep -q active
+)
+
 # keep_nb_listed: keep the leader of nb where the pods find it. Otherwise
 # ovn-northd may stall sb, and a pod cannot start if OVN_VERSION_COMPATIBILITY
 # is set. If the leader is missing, transfer leadership, print why and fail.
@@ -66,6 +78,7 @@ keep_nb_listed() (
   sb_ip=$(address_of "$(ask sb | read_raft leader)")
   unlisted=$(unlisted_nodes "$rows" "$new" "${sb_ip:-none}")
   case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
+  can_postpone_transfer "$rows" "$new" "$(address_of "$leader")" && exit 0
   transfer_leadership nb "$leader"
   query_failed "nb leader $leader is not in NODE_IPS of every pod"
 )
@@ -138,34 +151,81 @@ unlisted_leaders() {
 # attempts is limited, because older OVS always chooses the same successor.
 list_leaders() { try_for 15 unlisted_leaders; }
 
-# nodes_with_complete_lists: print the nodes that are listed only by pods that
-# list every running pod. Print nothing if no list is incomplete.
-nodes_with_complete_lists() (
-  rows=$(pods) || query_failed "$rows"
-  echo "$rows" | awk -F'|' '
+# pods_by_list complete|incomplete: print the Ready pods whose NODE_IPS lists
+# every Ready pod, or those whose NODE_IPS does not. Print nothing while the old
+# node's pod is Ready, because the leaders are kept off that node instead.
+pods_by_list() (
+  rows=$(pods) && new=$(ips) || exit
+  echo "$rows" | awk -F'|' -v kind="$1" -v new="$new" '
     function has(list, ip) { return index("," list ",", "," ip ",") }
-    $7 == "" && $5 == "True" { address[$2] = $3; list[$2] = $8 }
+    $7 == "" && $5 == "True" { name[++n] = $1; address[n] = $3; list[n] = $8 }
     END {
-      for (node in address)
-        for (other in address)
-          if (has(list[node], address[other]) == 0) few = few "," list[node]
-      if (few == "") exit
-      for (node in address)
-        if (has(few, address[node]) == 0) print " " node " "
+      for (i = 1; i <= n; i++) if (has(new, address[i]) == 0) exit
+      for (i = 1; i <= n; i++) {
+        actual = "complete"
+        for (j = 1; j <= n; j++)
+          if (has(list[i], address[j]) == 0) actual = "incomplete"
+        if (actual == kind) print name[i]
+      }
     }'
 )
 
-# protect_northd NODE: if NODE leads nb, transfer the leadership of sb until it
-# is on the new node, and print why. OVSDB may choose the new node to lead nb
-# next, so the active ovn-northd must be one that lists it.
-protect_northd() (
-  preferred=$(nodes_with_complete_lists) || query_failed "$preferred"
-  [ -n "$preferred" ] && [ "$(ask nb | read_raft leader)" = "$1" ] || exit 0
-  leader=$(ask sb | read_raft leader)
-  [ -n "$leader" ] || query_failed 'sb has no leader'
-  case $preferred in *" $leader "*) exit 0 ;; esac
-  transfer_leadership sb "$leader"
-  echo "sb leader $leader is listed by a pod that lacks the new node"
+# northd_status PODS: print the status of the ovn-northd in each of the PODS.
+northd_status() (
+  for pod in $1; do
+    k exec "$pod" -c ovn-central -- ovn-appctl -T 5 -t ovn-northd status
+  done 2>/dev/null
+)
+
+# requeue_northd INCOMPLETE COMPLETE: move the ovn-northd of each INCOMPLETE pod
+# to the end of the queue for the lock. Print a reason to retry unless that of a
+# COMPLETE pod is active. The active instance goes last, because every instance
+# that gets the lock recomputes sb. Each pod gets a single exec, so that an
+# interrupted script cannot leave ovn-northd paused.
+requeue_northd() (
+  order='' control='ovn-appctl -T 5 -t ovn-northd'
+  for pod in $1; do
+    case $(northd_status "$pod") in
+      *active*) order="$order $pod" ;;
+      *) order="$pod $order" ;;
+    esac
+  done
+  for pod in $order; do
+    k exec "$pod" -c ovn-central -- sh -c "$control pause; $control resume" \
+      >/dev/null || echo "failed to resume ovn-northd in $pod"
+  done
+  northd_status "$2" | grep -q active || echo 'no updated ovn-northd is active'
+)
+
+# leader_among DB NODES: if one of the NODES leads DB, request a transfer and
+# print why.
+leader_among() (
+  leader=$(ask "$1" | read_raft leader)
+  [ -n "$leader" ] || query_failed "$1 has no leader"
+  case " $2 " in *" $leader "*) ;; *) exit 0 ;; esac
+  transfer_leadership "$1" "$leader"
+  echo "$leader is still the $1 leader"
+)
+
+# move_leader_off DB NODE TIED: move the leadership of DB off NODE, and off the
+# TIED nodes if a few transfers achieve that.
+move_leader_off() {
+  try_for 12 leader_among "$1" "$2 $3"
+  until_so 20 'a leadership transfer' leader_among "$1" "$2" 2>/dev/null
+}
+
+# transfer_with_handover NODE TIED: move both leaders off NODE while some pods
+# lack the new node, or else fail. OVSDB may choose the new node to lead nb, so
+# an ovn-northd that lists it must get the lock before nb moves. sb moves first,
+# because its new leader grants the lock again.
+transfer_with_handover() (
+  incomplete=$(pods_by_list incomplete) && [ -n "$incomplete" ] || exit
+  complete=$(pods_by_list complete) && [ -n "$complete" ] || exit
+  nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
+  case " $1 $2 " in *" $nb "* | *" $sb "*) ;; *) exit 1 ;; esac
+  move_leader_off sb "$1" "$2" && [ -n "$(northd_status "$complete")" ] || exit
+  until_so 20 ovn-northd requeue_northd "$incomplete" "$complete" 2>/dev/null &&
+    move_leader_off nb "$1" "$2"
 )
 
 # unreachable_leaders: transfer each leadership that a write client cannot

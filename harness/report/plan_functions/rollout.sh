@@ -57,6 +57,14 @@ advance_rollout() (
   hold && [ "$code" = 0 ] && one_at_a_time "$1"
 )
 
+# tied_nodes NODE ROWS: print the nodes of the pods in ROWS that the rollout may
+# delete instead of the pod on NODE, because they became Ready at the same time.
+tied_nodes() (
+  has_deletion_cost && exit 0
+  since=$(echo "$2" | awk -F'|' -v node="$1" '$2 == node { print $6 }')
+  echo "$2" | awk -F'|' -v since="$since" '$6 == since { printf "%s ", $2 }'
+)
+
 # prepare_victim [NODE]: select the outdated pod to delete next, and transfer
 # its leadership. The pod on NODE is selected last.
 prepare_victim() (
@@ -73,8 +81,8 @@ prepare_victim() (
   victim=${victim%%|*}
   list_leaders
   [ -n "$victim" ] || exit 0
-  try_for 24 protect_northd "$victim"
-  move_leaders "$victim"
+  transfer_with_handover "$victim" "$(tied_nodes "$victim" "$old")" ||
+    move_leaders "$victim"
 )
 
 # await_new_pod: wait until the pod that replaced the deleted one is Ready. The

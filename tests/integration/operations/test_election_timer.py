@@ -96,8 +96,8 @@ def test_next_command_restores_timer_of_killed_run(operators, step, command):
     assert timers(operators.lab) == (5000, 5000, 0)
 
 
-@pytest.mark.parametrize(("sb_mib", "has_extra_transfers"), [(20, True), (126, False)])
-def test_sb_is_moved_to_new_node_only_if_recomputing_it_is_quick(sb_mib, has_extra_transfers, monkeypatch):
+@pytest.mark.parametrize("sb_mib", [20, 126])
+def test_northd_handover_adds_no_transfers_of_sb(sb_mib, monkeypatch):
     def count_terms():
         terms = []
         for seed in range(4):
@@ -105,6 +105,6 @@ def test_sb_is_moved_to_new_node_only_if_recomputing_it_is_quick(sb_mib, has_ext
                 terms.append(replace_and_count_terms(lab)[0])
         return terms
 
-    with_rule = count_terms()
+    with_handover = count_terms()
     monkeypatch.setattr(nb_leader, "preferred_sb_leaders", lambda _view: frozenset())
-    assert (with_rule != count_terms()) == has_extra_transfers
+    assert with_handover == count_terms()

@@ -64,6 +64,7 @@ def executor(config: Path) -> Iterator[KubernetesExecutor]:
 METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "kick": (Database.NB, "n1", "abcd"),
     "move_leadership": (Database.NB, "n1"),
+    "control_northd": ("n1", "pause", "resume"),
     "set_election_timer": (Database.NB, "n1", 10_000),
     "save_election_timer": (Database.NB, 5000),
     "label_node": ("n1", "kube-ovn/role", None),
@@ -90,7 +91,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
 LAB_ONLY_METHODS = {"stop_machine", "convert_file", "use_converted"}
 
 
-@pytest.mark.parametrize("name", sorted({*MUTATING_METHODS} - LAB_ONLY_METHODS))
+@pytest.mark.parametrize("name", sorted({*MUTATING_METHODS, "control_northd"} - LAB_ONLY_METHODS))
 def test_every_mutating_method_fails_without_lock(server: ApiServer, config: Path, name: str) -> None:
     sent = []
 

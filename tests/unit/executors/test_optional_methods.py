@@ -11,14 +11,14 @@ from harness import executors
 from harness.cluster import Database
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.spec import TODAY, ClusterSpec
-from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, file_damage
+from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl, file_damage
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.procedures._node_stop import check_stop_once
 from harness.runner.executor_wrapper import ExecutorWrapper
 
-PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources)
+PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, NorthdControl)
 OPTIONAL_METHODS = {name for protocol in PROTOCOLS for name in vars(protocol) if not name.startswith("_")}
-COMMON = {"file_damage", "check_conversion", "previous_log"}
+COMMON = {"file_damage", "check_conversion", "previous_log", "control_northd"}
 LOCAL = COMMON | {"rows_aside", "told", "readdress"}
 FIRST, SECOND, _ = ClusterSpec().node_names()[:3]
 

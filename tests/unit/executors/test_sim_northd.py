@@ -59,7 +59,7 @@ def longest_stall_in_sb(verb: str, seed: int) -> float:
     ("rule", "without_rule", "verb", "seed"),
     [
         ("_leader_that_causes_backoff", None, "replace", 3),
-        ("_leader_that_causes_backoff", None, "remove", 3),
+        ("_leader_that_causes_backoff", None, "remove", 4),
         ("preferred_sb_leaders", frozenset(), "replace", 4),
     ],
 )

@@ -33,7 +33,7 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster import CENTRAL, DATABASES, Database, northd_probe
+from harness.cluster import DATABASES, Database, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster.addresses import split_list
@@ -272,11 +272,10 @@ class OvnTools:
         Such targets are ovn-northd, ovn-controller and manually started servers. Return None for any other target.
         """
         if posixpath.basename(target).startswith("ovn-northd"):
-            if args != ["status"]:
+            if args not in (["status"], ["pause"], ["resume"]):
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(args)}: not supported by the lab")
-            pods = (pod for pod in self._cluster.kube.pods_of(CENTRAL) if pod.node == self._machine.name)
-            active = any(pod.labels.get("ovn-northd-leader") == "true" for pod in pods)
-            return call.write_lines([f"Status: {'active' if active else 'standby'}"])
+            reply = self._cluster.control_northd(self._machine.name, *args)
+            return call.write_lines(reply.text.splitlines()) if reply.ok else call.fail(reply.text)
         if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
             return 0
         if not target and args == ["version"]:

@@ -1,0 +1,43 @@
+"""Rules and commands for handing ovn-northd's lock to an instance that lists every member.
+
+The leader of sb grants the lock in the order of the requests. ``pause`` withdraws an instance's request, and ``resume``
+repeats it, so the two commands move that instance to the end of the queue. The queue is rebuilt in an unpredictable
+order whenever sb gets a new leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from harness.cluster import CENTRAL, ClusterView, Database, Pod, health, nb_leader
+
+REQUEUE = ("pause", "resume")
+"""The control commands that move an ovn-northd to the end of the lock's queue."""
+
+ACTIVE_STATUS = "Status: active"
+"""The reply to the control command ``status`` from the instance that holds the lock."""
+
+
+def build_northd_script(*commands: str) -> str:
+    """Return a shell script that sends ``commands`` to the ovn-northd of a pod.
+
+    Each command is sent even if the previous one failed, because a busy instance still runs a ``pause`` that timed out.
+    """
+    return "; ".join(f"ovn-appctl -T 5 -t ovn-northd {command}" for command in commands)
+
+
+def is_handover_needed(view: ClusterView, stopping: Collection[str]) -> bool:
+    """Return whether a node in ``stopping`` is a leader of a healthy cluster, while some pods lack the new node."""
+    leaders = {pair[0] for database in Database if (pair := view.leader(database)) is not None}
+    if leaders.isdisjoint(stopping) or not nb_leader.preferred_sb_leaders(view) or health.all_problems(view):
+        return False
+    complete, _ = partition_pods(view)
+    return any(pod.node not in stopping for pod in complete)
+
+
+def partition_pods(view: ClusterView) -> tuple[list[Pod], list[Pod]]:
+    """Return the members' pods whose NODE_IPS lists every live member of nb, and those whose NODE_IPS does not."""
+    live = health.live_hosts(view, Database.NB)
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
+    complete = [pod for pod in pods if live.issubset(nb_leader.node_ips_of(pod))]
+    return complete, [pod for pod in pods if pod not in complete]

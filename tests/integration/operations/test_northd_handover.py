@@ -1,0 +1,153 @@
+"""Tests that a change hands ovn-northd's lock to an updated pod, so that sb does not stall when a leader restarts."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from harness import scenario
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.cluster import Database, _northd_lock
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.errors import Inconclusive
+from harness.executor import Reply
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures import guarded
+from harness.procedures.steps import RollNextPod, rollout
+from harness.procedures.steps._northd_handover import can_postpone_nb_transfer, hand_over_northd_lock
+from harness.runner import Pace, Runner
+from harness.tape import Tape
+from tests.support.truth.lab import Lab
+from tests.support.truth.routes import ROUTES
+
+SPEC = ClusterSpec(spares=1, versions=TODAY)
+*OUTDATED, NEW = SPEC.node_names()
+
+
+def measure_stall(versions, members, role, pause=0.0, seed=None):
+    spec = ClusterSpec(members, 1, versions)
+    with closing(SimulatedExecutor(spec, Tape(seed=seed))) as lab:
+        old = scenario.target(lab, role)
+        outcome = scenario.swap(lab, guarded.replace(lab.view(), old, spec.node_names()[-1]), pace=Pace(pause))
+    return max(map(outcome.stall, Database))
+
+
+@pytest.fixture
+def lab():
+    """Yield a cluster whose new member has joined, but is not in the NODE_IPS of any other pod."""
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        plan = guarded.add(lab.view(), NEW)
+        join = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+        Runner(lab, replace(plan, steps=plan.steps[: join + 1])).run()
+        lab.sleep(10)
+        yield lab
+
+
+def find_nodes(lab, status):
+    return [node for node in SPEC.node_names() if status in SimulatedExecutor.control_northd(lab, node, "status").text]
+
+
+def test_handover_passes_lock_directly_to_updated_pod(lab, monkeypatch):
+    (first,) = holders = find_nodes(lab, "active")
+    send = lab.control_northd
+
+    def send_and_record(node, *commands):
+        reply = send(node, *commands)
+        holders.extend(find_nodes(lab, "active"))
+        return reply
+
+    monkeypatch.setattr(lab, "control_northd", send_and_record)
+    assert hand_over_northd_lock(lab)
+    assert list(dict.fromkeys(holders)) == [first, NEW]
+    assert find_nodes(lab, "standby") == OUTDATED
+
+
+def test_handover_resumes_northd_after_interrupted_command(lab, monkeypatch):
+    send = lab.control_northd
+
+    def fail_once(node, *commands):
+        if "pause" not in commands:
+            return send(node, *commands)
+        monkeypatch.undo()
+        send(node, "pause")
+        raise Inconclusive("no response was received")
+
+    monkeypatch.setattr(lab, "control_northd", fail_once)
+    assert hand_over_northd_lock(lab)
+    assert find_nodes(lab, "standby") == OUTDATED
+
+
+def test_handover_leaves_lock_alone_if_updated_northd_is_unresponsive(lab, monkeypatch):
+    send, holders = lab.control_northd, find_nodes(lab, "active")
+    monkeypatch.setattr(lab, "control_northd", lambda node, *rest: Reply(1, "") if node == NEW else send(node, *rest))
+    assert not hand_over_northd_lock(lab)
+    assert find_nodes(lab, "active") == holders
+
+
+def test_handover_keeps_one_northd_active_if_updated_one_cannot_take_lock(lab):
+    lab.control_northd(NEW, "pause")
+    assert not hand_over_northd_lock(lab)
+    assert find_nodes(lab, "paused") == [NEW]
+    assert len(find_nodes(lab, "active")) == 1
+
+
+def test_handover_is_needed_only_before_leader_stops(lab):
+    needed = {node for node in OUTDATED if _northd_lock.is_handover_needed(lab.view(), [node])}
+    assert needed == {scenario.leader(lab, database) for database in Database}
+
+
+@pytest.mark.slow
+@pytest.mark.sampled("northd handover", 6)
+@pytest.mark.parametrize("versions", CURRENT_PROFILES, ids=lambda versions: versions.kube_ovn)
+@pytest.mark.parametrize("members", [3, 5])
+@pytest.mark.parametrize("role", ["leads-both", "leads-neither", "first"])
+@pytest.mark.parametrize("pause", [0.0, 15.0])
+def test_fault_free_replacement_stalls_briefly(versions, members, role, pause):
+    assert measure_stall(versions, members, role, pause) <= 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("route", "seed"), [("apply", 13), ("guide", 13), ("plan.sh", 3)])
+@pytest.mark.parametrize("can_control_northd", [True, False])
+def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, tmp_path, monkeypatch):
+    """In these schedules, OVSDB chooses the new node to lead nb while an outdated pod runs the active ovn-northd."""
+    if not can_control_northd:
+        monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
+    spec = replace(SPEC, versions=replace(TODAY, ovs="3.1"))
+    with closing(Lab(spec, Tape(seed=seed), since=0.0)) as lab:
+        lab.sleep(60)
+        view = lab.view()
+        lab.client().start()
+        assert ROUTES[route](lab, guarded.replace(view, OUTDATED[-1], NEW), view, tmp_path) == ""
+        stall = lab.client().stop().longest_stall(Database.SB)
+    assert stall <= 5 if can_control_northd else stall > 10, stall
+
+
+@pytest.mark.slow
+def test_leaders_avoid_pods_that_old_kubernetes_may_delete_instead(monkeypatch):
+    versions = replace(TODAY, kubernetes=(1, 20), kube_ovn="v1.15.9")
+    assert measure_stall(versions, 5, "first", seed=58) <= 3
+    monkeypatch.setattr(rollout, "_find_tied_nodes", lambda *_: [])
+    assert measure_stall(versions, 5, "first", seed=58) > 5
+
+
+@pytest.mark.parametrize("is_handed_over", [True, False])
+@pytest.mark.parametrize("is_member_down", [True, False])
+def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, is_handed_over, is_member_down):
+    if is_handed_over:
+        assert hand_over_northd_lock(lab)
+    servers = {node: lab.machines.require_machine(node).server(Database.NB) for node in SPEC.node_names()}
+    servers[scenario.leader(lab, Database.NB)].transfer_leadership(servers[NEW].disk.sid)
+    lab.sleep(2)
+    if is_member_down:
+        scenario.power_off(lab, OUTDATED[-1])
+    assert scenario.leader(lab, Database.NB) == NEW
+    assert can_postpone_nb_transfer(lab, lab.view()) == (is_handed_over and is_member_down)
+
+
+def test_gate_pairs_each_release_with_its_own_ovs():
+    branches = {"v1.13": "3.3", "v1.15": "3.5", "v1.16": "3.5", "master": "newest"}
+    for versions in CURRENT_PROFILES:
+        assert versions.ovs.startswith(branches[versions.kube_ovn.rsplit(".", 1)[0]])
