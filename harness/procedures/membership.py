@@ -264,7 +264,7 @@ def _build_preparation_steps(
 ) -> list[Step]:
     """Return the steps that wait for a healthy cluster, back up the databases and clear the new node's files.
 
-    ``client_updates`` can take hours, so the backups come after them.
+    If ``client_updates`` wait for a rollout, which can take hours, the health check and the backups are repeated.
     """
     alive = old is not None and _is_alive(view, old)
     ignored = [node.address for node in (None if alive else old, new) if node is not None]
@@ -273,9 +273,11 @@ def _build_preparation_steps(
     plan_steps: list[Step] = [
         steps.AwaitInOrder(down),
         *(steps.AwaitVoter(node.name, node.address, down) for node in blocked),
-        *client_updates,
         *map(steps.Backup, DATABASES),
+        *client_updates,
     ]
+    if any(isinstance(step, steps.RestartOutdated) for step in client_updates):
+        plan_steps += [steps.AwaitInOrder(down), *map(steps.Backup, DATABASES)]
     if new is not None:
         plan_steps += _clear_new_node(view, new)
     return plan_steps

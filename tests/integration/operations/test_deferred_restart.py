@@ -141,6 +141,17 @@ def test_second_replacement_updates_list_before_kick(deferred, options, is_dead)
     scenario.assert_end(scenario.swap(deferred, plan))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("route", ["apply", "plan.sh"])
+def test_plan_that_updates_list_first_runs_and_passes_lint(deferred, route, tmp_path):
+    view = deferred.view()
+    assert ROUTES[route](deferred, guarded.replace(view, A, E, DEFER), view, tmp_path) == ""
+    view = deferred.view()
+    assert {pod.env["OVN_DB_IPS"] for pod in view.pods_of("ovs")} == {",".join(view.node_ips)}
+    if route == "plan.sh":
+        assert ovnswap("lint", "--strict", str(tmp_path / route)).exit_code == ExitCode.OK
+
+
 def test_pod_with_older_list_than_template_prevents_deferral(lab):
     view = lab.view()
     pod = view.pods_of("ovs")[0]
