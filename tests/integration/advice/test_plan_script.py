@@ -87,16 +87,16 @@ def test_script_records_its_progress_in_cluster(tmp_path: Path, monkeypatch: pyt
         ("remove", node, "sh plan.sh")
     }
     states = [f"{runs[-1].state} {runs[-1].step}" for runs in run_lists]
-    assert "running 9/25 roll pod 1 of 3" in states
+    assert "running 8/25 roll pod 1 of 3" in states
     assert [text.split()[1] for text in states if text.startswith("stopped")] == ["12/25"]
     assert states[-1].startswith("done 25/25 ")
-    rolling = run_lists[states.index("running 9/25 roll pod 1 of 3")]
+    rolling = run_lists[states.index("running 8/25 roll pod 1 of 3")]
     monkeypatch.setattr(lease, "read_holder_and_runs", lambda _api, _namespace: (None, rolling))
     change = unfinished_change(SimpleNamespace(api=None, installation=SimpleNamespace(namespace="")), lab.view())
     assert change.live, "status should not suggest resuming a script that is still running"
     assert change.seen.startswith(f"remove {node}, run {rolling[-1].run_id} by ")
     assert "since 20" in change.seen
-    assert "sh plan.sh 9" in change.more[0]
+    assert "sh plan.sh 8" in change.more[0]
 
 
 def test_script_updates_ovs_ovn_on_all_live_nodes_with_chart_v2(tmp_path: Path) -> None:
@@ -183,7 +183,7 @@ def test_ctrl_c_during_rollout_pauses_it_and_prints_resume_command(shell: str, t
         terminal.interrupt_after = "rollout resume"
         assert terminal.run([shell, "go.sh"]) == 130
     assert terminal.unknown == []
-    last = r"ovn-central paused\r\nSTOPPED at step 9\b.*: sh go\.sh 9\r\n\Z"
+    last = r"ovn-central paused\r\nSTOPPED at step 8\b.*: sh go\.sh 8\r\n\Z"
     assert re.search(last, terminal.screen), terminal.screen[-500:]
     assert lab.view().workload("ovn-central").paused
 

@@ -185,6 +185,7 @@ def test_stopped_script_pauses_rollout_and_moves_leaders_to_listed_members(tmp_p
         assert terminal.run(["sh", "plan.sh", str(change.index + 1)]) == 1
     assert "rollout resume" in " ".join(map(" ".join, terminal.calls))
     assert lab.view().workload(CENTRAL).paused
+    lab.wait(lambda: all(map(lab.view().leader, DATABASES)), 30.0, "both databases to have a leader")
     assert A not in leaders(lab)
 
 

@@ -188,7 +188,7 @@ def test_repair_can_be_resumed_but_not_rolled_back() -> None:
 
 
 def test_duration_is_unknown_if_simulator_cannot_reproduce_partial_state(operators: Operators) -> None:
-    operators.killed_at("resume ovn-central", *REPLACE)  # Only the client pods still have to restart.
+    operators.killed_at("restart ovs-ovn", *REPLACE)  # Only the ovs-ovn pods still have to restart.
     view = operators.lab.view()
     plan = build_plan(PlanRequest("guarded", "replace", OLD, SPARE), view, operators.lab.files)
     assert estimate_durations(plan, view) == UNKNOWN_DURATIONS

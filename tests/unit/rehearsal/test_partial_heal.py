@@ -79,7 +79,7 @@ def test_run_does_not_wait_for_node_that_stays_broken() -> None:
     assert summary.verdict is Verdict.REFUSED
     assert "Q-STRICT" in summary.reasons[0]
     assert replay_command(LEFT_BROKEN, ReplayArguments(f"remove {OLD_NODE}")).endswith(
-        f"--partial-heal --at 9:before:partition@{SECOND}"
+        f"--partial-heal --at 8:before:partition@{SECOND}"
     )
 
 
