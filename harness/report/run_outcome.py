@@ -178,6 +178,10 @@ def end_lines(end: EndCheckResult) -> list[str]:
     lines += [f"BROKEN:  {clean(violation)}" for violation in end.violations]
     if not end.problems and not end.violations and not end.lost:
         lines.append("end:     healthy: all members are caught-up voters; addresses, labels and files match")
+        lines += [
+            f"except:  {clean(name)} keeps its old OVN_DB_IPS. To update it, see ovnswap explain DRIFT"
+            for name in end.deferred
+        ]
     return lines
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster._deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.executor import LabExecutor, WaitTimeout
@@ -34,6 +35,8 @@ class EndCheckResult:
     lost: tuple[str, ...]
     unchecked_databases: tuple[str, ...] = ()
     abandoned_rows: tuple[str, ...] = ()
+    deferred: tuple[str, ...] = ()
+    """The DaemonSets whose OVN_DB_IPS is outdated, but lists a member of every quorum."""
 
 
 def wait_until_settled(executor: LabExecutor) -> None:
@@ -89,6 +92,7 @@ def check_end_state(
         problems=tuple(health.all_problems(end.view)),
         violations=tuple(others),
         lost=lost,
+        deferred=tuple(workload.name for workload in find_deferred(end.view)) if finished else (),
         abandoned_rows=tuple(_describe_abandoned_rows(end, monitor)),
         unchecked_databases=tuple(
             db.value

@@ -24,7 +24,8 @@ _LARGE_CLUSTER_NODES = 50
 _RISKS = (
     "the ovn-controllers use only the members that they list, and can all end up on one server",
     "the ovn-controllers keep trying the address of a removed member. Do not reuse it in another OVN cluster",
-    "a later change may have to restart the pods first. A Helm or GitOps sync of the new addresses restarts them too",
+    "a later change may have to restart ovs-ovn first. A Helm or GitOps sync of the new addresses restarts it too",
+    f"to update the list later, apply the same change again without {DEFER_OPTION}",
 )
 
 

@@ -93,7 +93,8 @@ def test_stopped_run_keeps_option(lab, operator, command, third):
     before = ovs_pods(lab)
     operator.type("apply", "replace", C, "--with", D, OPTION, "--yes", "--until", "16")
     assert lab.view().workload("ovn-central").paused
-    succeed(operator, *command.split(), "--yes")
+    summary = succeed(operator, *command.split(), "--yes")
+    assert ("explain DRIFT" in summary) == (third == D), "the summary should mention only an outdated list"
     succeed(operator, "verify")
     assert lab.view().node_ips == tuple(map(SPEC.address, (A, B, third)))
     assert ovs_pods(lab) == before
