@@ -54,11 +54,24 @@ def find_healthy_server(view: ClusterView, database: Database, host: str) -> Mem
         return None
     if status.is_leader and any(status == rival for _, rival in health.rival_leaders(view, database)):
         return None
+    if _is_member_of_larger_cluster(view, database, status):
+        return None
     adding = {joining.sid4 for joining in leader[1].adding} | {entry.sid4 for entry in leader[1].servers if entry.phase}
     if status.server_id[:4] in adding:
         return status
     is_configured = any(entry.sid4 == status.server_id[:4] for entry in leader[1].entry_at(host))
     return status if is_configured and status.is_member and status.has_leader else None
+
+
+def _is_member_of_larger_cluster(view: ClusterView, database: Database, status: MemberStatus) -> bool:
+    """Check whether a server is alone in its cluster, while the servers of another cluster list its host.
+
+    While the original leader restarts, a cluster that a wiped node has bootstrapped can appear to be the main one.
+    """
+    if len(status.servers) > 1 or not status.is_leader:
+        return False
+    others = (other for _, other in view.statuses(database) if other.cluster_id not in (None, status.cluster_id))
+    return any(other.entry_at(host_of(status.address)) for other in others)
 
 
 def find_stale_entries(view: ClusterView, database: Database, host: str) -> tuple[ServerEntry, ...]:

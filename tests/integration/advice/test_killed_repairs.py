@@ -25,9 +25,7 @@ def test_advice_restores_health_and_keeps_all_rows_after_killed_repair(
 ) -> None:
     spec = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.16.4", "3.5"))
     first, _, third, *_ = spec.node_names()
-    # Known bug with seeds 1 and 5: the wiped node starts a second cluster, and the resumed repair skips its changes.
-    seed = 2 if fault == "wiped" and step <= 4 else 1
-    environment, outcome = CliEnvironment(spec, seed, tmp_path, monkeypatch), RunOutcome(step, fault)
+    environment, outcome = CliEnvironment(spec, 1, tmp_path, monkeypatch), RunOutcome(step, fault)
     lab, client = environment.lab, environment.lab.client()
     client.start(sparing=True)
     lab.sleep(30.0)
