@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from harness.cluster._switch_restarts import SwitchRestarts
 from harness.procedures._switch_forecast import SwitchForecast
-from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.util.phrases import count_noun
+
+if TYPE_CHECKING:
+    from harness.rehearsal._skipped_handovers import SkippedHandovers
 
 LABEL = "ovs-ovn"
 _TRAFFIC_LOSS = "a node's pods can lose traffic until ovn-controller has downloaded sb and reinstalled the flows"

@@ -82,7 +82,6 @@ def check_end_state(
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
     at_end = monitor.at_end(end, grades)
     lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)
-    rows_by_server = end.rows.items()
     during_run = [v for grade in grades for v in monitor.violations_with_grade(grade)]
     others = [str(v) for v in (*during_run, *at_end) if v.invariant != NoLostWrite.id]
     pairs = {database.value: end.view.leader(database) for database in DATABASES}
@@ -94,12 +93,14 @@ def check_end_state(
         lost=lost,
         deferred=tuple(workload.name for workload in find_deferred(end.view)) if finished else (),
         abandoned_rows=tuple(_describe_abandoned_rows(end, monitor)),
-        unchecked_databases=tuple(
-            db.value
-            for db in DATABASES
-            if not any(server[0] is db for server, rows in rows_by_server if rows is not None)
-        ),
+        unchecked_databases=_find_unchecked_databases(end),
     )
+
+
+def _find_unchecked_databases(end: EndState) -> tuple[str, ...]:
+    """Return the names of the databases whose rows were not read from any server."""
+    checked = {server[0] for server, rows in end.rows.items() if rows is not None}
+    return tuple(database.value for database in DATABASES if database not in checked)
 
 
 def _describe_abandoned_rows(end: EndState, monitor: Monitor) -> Iterator[str]:
