@@ -106,7 +106,7 @@ def test_pod_leads_no_database_when_deleted_although_its_successor_is_unlisted(l
     assert calls.count("ovnnb_db.ctl cluster/failure-test") <= 4
 
 
-def test_new_node_leads_sb_before_leader_of_nb_restarts(tmp_path: Path) -> None:
+def test_northd_of_new_node_is_active_before_leader_of_nb_restarts(tmp_path: Path) -> None:
     """OVSDB may choose the new node to lead nb, and only the new node's ovn-northd lists it."""
     change = Change(create_lab(), ("replace", C, D), steps.ScaleIn)
     Runner(change.lab, replace(change.plan, steps=(change.plan.steps[change.index],))).run()
@@ -120,7 +120,8 @@ def test_new_node_leads_sb_before_leader_of_nb_restarts(tmp_path: Path) -> None:
     make_leader(change.lab, Database.SB, B if node == A else A)
     code, _ = change.run_step(tmp_path, "move_leaders() { :; }; advance_rollout() { person; }")
     assert code == PROMPTED
-    assert change.lab.view().leader(Database.SB)[0] == D
+    assert "active" in change.lab.control_northd(D, "status").text
+    assert node not in leaders(change.lab)
 
 
 def test_sb_leader_leaves_old_node_before_nb_kick(tmp_path: Path) -> None:

@@ -40,8 +40,11 @@ def collect(lab: Lab, path: Path) -> str:
     return status
 
 
-def follow_plan(lab: Lab, status: str) -> None:
-    """Run the commands of the first recovery plan that ``status`` suggests, where and as long as its comments say."""
+def follow_plan(lab: Lab, status: str) -> bool:
+    """Run the commands of the first recovery plan that ``status`` suggests, where and as long as its comments say.
+
+    Return False if the plan stops before its first change, because of a leader that its input did not show.
+    """
     suggestion = re.search(r"ovnswap (plan recover(?: --\w+ \S+)* \S+\.txt)", status)
     assert suggestion is not None, status
     plan = ovnswap(*shlex.split(suggestion[1]), "--commands")
@@ -70,8 +73,11 @@ def follow_plan(lab: Lab, status: str) -> None:
             line = " && ".join([f"cd {lab.environment['HOME']}", *used, command])
             if command.startswith("kubectl exec"):  # This fails while the container is waiting to be restarted.
                 lab.cluster.wait(lambda line=line: lab.type(line).returncode == 0 or None, TIMEOUT, line)
-            else:
+            elif "STOP: RECOVERY-NEEDED" not in command:
                 run(lab, line)
+            elif lab.type(line).returncode != 0:
+                return False
+    return True
 
 
 def is_done(lab: Lab, command: str, until: str) -> bool:
@@ -128,7 +134,7 @@ def test_cluster_recovers_with_all_nb_rows_if_every_sb_file_is_damaged(tmp_path:
         cluster.wait(lambda: sum(pod.restarts > 0 for pod in cluster.view().pods) == 3 or None, TIMEOUT, "crashes")
         status = collect(lab, path)
         assert "sb file is damaged" in status.splitlines()[1], status
-        follow_plan(lab, status)
+        assert follow_plan(lab, status)
         assert_recovered(lab, path, {Database.NB: rows[Database.NB]})
         assert cluster.view().cluster_id(Database.NB) == nb_cluster, "nb must not be rebuilt"
 
@@ -143,5 +149,6 @@ def test_cluster_recovers_with_all_rows_if_only_second_node_has_files(tmp_path: 
         cluster.scale(CENTRAL, 3)
         # The first node in NODE_IPS bootstraps empty databases, which the recovery must discard.
         cluster.wait(lambda: all(cluster.view().leaders(db) for db in DATABASES) or None, TIMEOUT, "empty databases")
-        follow_plan(lab, collect(lab, path))
+        # Its pod keeps restarting, so the collected output can lack a leader. The plan then advises a new status.
+        assert any(follow_plan(lab, collect(lab, path)) for _ in range(3))
         assert_recovered(lab, path, rows)

@@ -68,7 +68,9 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     )
     assert replayed.returncode == 1, replayed.stderr
     event_log, _, explanation = replayed.stdout.partition("\n\n")
-    assert event_log.splitlines() == trace
+    *events, switch_restarts, outcome = event_log.splitlines()
+    assert [*events, outcome] == trace
+    assert switch_restarts.split()[0] == "ovs-ovn:"
     assert explanation
     assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())
     assert any(fault_catalogue.get_fault("wipe").words in event for event in trace)

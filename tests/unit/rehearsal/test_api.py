@@ -125,8 +125,8 @@ def test_campaign_stops_submitting_tasks_once_halted(monkeypatch: pytest.MonkeyP
 def test_lab_startup_timeout_counts_as_lost_run(monkeypatch: pytest.MonkeyPatch) -> None:
     real, count = single_run.run, iter(range(100))
 
-    def run(case: Case, *_: object) -> RunSummary:
-        if next(count) >= good:
+    def run(case: Case, *backend: object) -> RunSummary:
+        if backend and next(count) >= good:  # The preparation passes no backend, because it always uses the simulator.
             raise pickle.loads(pickle.dumps(WaitTimeout("a leader", 30.0)))
         return real(case)
 
