@@ -9,25 +9,26 @@ from __future__ import annotations
 
 import json
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness.cluster._row_operations import (
+    Operation,
+    Row,
+    RowUpdater,
+    address_row,
+    default_value,
+    is_root,
+    without_references,
+)
 from harness.cluster.backup_file import INSTALLATION_ID_OPTION, run_ovsdb_tool
 
 TRANSACTION_COMMENT = "ovnswap restore"
 
 SECONDS_PER_MIB = 0.3
-"""The time for which a transaction blocks a server, for each MiB of its text. We measured 0.10 to 0.24 s."""
-
-_DEFAULT_ATOMS = {
-    "integer": 0,
-    "real": 0.0,
-    "boolean": False,
-    "string": "",
-    "uuid": ["uuid", "00000000-0000-0000-0000-000000000000"],
-}
+"""The time for which a transaction blocks a server, for each MiB of its rows. We measured 0.10 to 0.24 s."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,11 +78,13 @@ class RowDifference:
 
     tables: Mapping[str, TableDifference]
     transaction: bytes
+    replaced_bytes: int = 0
+    """The size of the rows that the transaction changes or deletes. They cost time, but are not part of its text."""
 
     @property
     def blocking_seconds(self) -> float:
         """The expected time for which the transaction blocks each server."""
-        return SECONDS_PER_MIB * len(self.transaction) / 2**20
+        return SECONDS_PER_MIB * (len(self.transaction) + self.replaced_bytes) / 2**20
 
     def __str__(self) -> str:
         return "; ".join(f"{table}: {counts}" for table, counts in self.tables.items()) or "no rows differ"
@@ -114,52 +117,118 @@ def _to_json(value: object) -> bytes:
 
 
 def compare_rows(current: DatabaseRows, backup: DatabaseRows) -> RowDifference:
-    """Return the difference between two databases with the same schema. Equal rows are not part of the transaction.
-
-    The transaction fails if a row that it touches no longer matches ``current``. The order of its operations does not
-    matter, because OVSDB checks references and indexes, and collects garbage, only at the end (RFC 7047, section 3.2).
-    """
-    tables = {}
-    operations = [_to_json(backup.schema["name"]), _to_json({"op": "comment", "comment": TRANSACTION_COMMENT})]
-    for table, table_schema in sorted(backup.schema["tables"].items()):
-        old, new = current.tables.get(table, {}), backup.tables.get(table, {})
-        added = [uuid for uuid in new if uuid not in old]
-        changed = [uuid for uuid in new if uuid in old and old[uuid] != new[uuid]]
-        deleted = [uuid for uuid in old if uuid not in new]
-        if not (added or changed or deleted):
-            continue
-        tables[table] = TableDifference(len(added), len(changed), len(deleted))
-        columns = {name: column for name, column in table_schema["columns"].items() if not column.get("ephemeral")}
-        for uuid in (*added, *changed, *deleted):
-            operations.extend(map(_to_json, _restore_row(table, columns, uuid, old.get(uuid), new.get(uuid))))
-    return RowDifference(tables, b"[%s]" % b",".join(operations))
+    """Return the difference between two databases with the same schema. Equal rows are not part of the transaction."""
+    return RowComparison(current, backup).summarize()
 
 
-def _restore_row(
-    table: str, columns: Mapping[str, Any], uuid: str, old_text: bytes | None, new_text: bytes | None
-) -> Iterator[dict[str, Any]]:
-    """Yield the operations that replace one row. A text is None if the row does not exist on that side."""
-    new = json.loads(new_text or b"{}")
-    if old_text is None:
-        yield {"op": "insert", "table": table, "uuid": uuid, "row": new}  # This fails if the UUID is in use.
-        return
-    old = json.loads(old_text)
-    target = {"table": table, "where": [["_uuid", "==", ["uuid", uuid]]]}
-    yield {"op": "wait", **target, "timeout": 0, "columns": list(columns), "until": "==", "rows": [old]}
-    if new_text is None:
-        yield {"op": "delete", **target}
-        return
-    values = {name: value for name, value in new.items() if old.get(name) != value}
-    defaults = {name: _default_value(columns[name]["type"]) for name in old if name not in new}
-    yield {"op": "update", **target, "row": values | defaults}
+class RowComparison:
+    """The rows that differ between a copy of the running database and a backup with the same schema."""
 
+    def __init__(self, current: DatabaseRows, backup: DatabaseRows) -> None:
+        self._schema = backup.schema
+        self._rows: dict[str, dict[str, tuple[bytes | None, bytes | None]]] = {}
+        """The copied and the backed-up text of each differing row, by table and UUID. None is a missing row."""
+        for table in sorted(self._schema["tables"]):
+            old, new = current.tables.get(table, {}), backup.tables.get(table, {})
+            uuids = sorted(uuid for uuid in old.keys() | new.keys() if old.get(uuid) != new.get(uuid))
+            if uuids:
+                self._rows[table] = {uuid: (old.get(uuid), new.get(uuid)) for uuid in uuids}
+        self._added_by_key = {
+            key: uuid
+            for table, uuid, old_text, new_text in self._list_rows()
+            if old_text is None and new_text is not None
+            for key in self._index_keys(table, json.loads(new_text))
+        }
+        self._indexed_tables = sorted({table for table, _ in self._added_by_key})
 
-def _default_value(column_type: Any) -> Any:
-    """Return the value of a column that an insert omits (RFC 7047, section 5.2.1)."""
-    if isinstance(column_type, str):
-        return _DEFAULT_ATOMS[column_type]
-    if column_type.get("min", 1) == 0:
-        return ["map" if "value" in column_type else "set", []]
-    bases = [column_type[part] for part in ("key", "value") if part in column_type]
-    atoms = [_DEFAULT_ATOMS[base if isinstance(base, str) else base["type"]] for base in bases]
-    return ["map", [atoms]] if "value" in column_type else atoms[0]
+    def summarize(self) -> RowDifference:
+        """Return the number of differing rows in each table, and the transaction that restores all of them."""
+        tables = {}
+        for table, rows in self._rows.items():
+            added = sum(old is None for old, _ in rows.values())
+            deleted = sum(new is None for _, new in rows.values())
+            tables[table] = TableDifference(added, len(rows) - added - deleted, deleted)
+        replaced_bytes = sum(len(old or b"") for _, _, old, _ in self._list_rows())
+        return RowDifference(tables, self.build_transaction(), replaced_bytes)
+
+    def build_transaction(self, superseded: Collection[str] = (), *, select_keys: bool = False) -> bytes:
+        """Return the parameters of the ``transact`` request. It does not add the rows with the UUIDs ``superseded``.
+
+        With ``select_keys``, the transaction first reads the input of :meth:`find_superseded`. A server returns those
+        results even if it rejects the commit. The order of the other operations does not matter, because OVSDB collects
+        garbage, and checks references and indexes, only at the end (RFC 7047, section 3.2).
+        """
+        parameters = [_to_json(self._schema["name"])]
+        for table in self._indexed_tables if select_keys else ():
+            columns = sorted({column for index in self._schema["tables"][table]["indexes"] for column in index})
+            parameters.append(_to_json({"op": "select", "table": table, "where": [], "columns": ["_uuid", *columns]}))
+        parameters.append(_to_json({"op": "comment", "comment": TRANSACTION_COMMENT}))
+        parameters.extend(map(_to_json, self._build_operations(superseded)))
+        return b"[%s]" % b",".join(parameters)
+
+    def find_superseded(self, results: Sequence[Any]) -> set[str]:
+        """Return the UUIDs of the rows to add whose name, or other unique key, a client has used since the copy."""
+        superseded: set[str] = set()
+        for table, result in zip(self._indexed_tables, results, strict=False):
+            for row in (result or {}).get("rows", ()):
+                if row["_uuid"][1] not in self._rows[table]:
+                    superseded.update(self._find_added(table, row))
+        return superseded
+
+    def find_unrestored(self, served: DatabaseRows) -> list[str]:
+        """Return ``TABLE UUID`` for each differing row that has the same state in ``served`` as before the restore."""
+        return [
+            f"{table} {uuid}"
+            for table, uuid, old, _ in self._list_rows()
+            if served.tables.get(table, {}).get(uuid) == old
+        ]
+
+    def is_applied(self, served: DatabaseRows, superseded: Collection[str] = ()) -> bool:
+        """Check whether the later copy ``served`` shows the effect of the transaction.
+
+        Clients may have changed any row since, but the transaction is atomic, so one row is enough. Added and deleted
+        root rows are used if there are any, because pods constantly change the other rows of nb.
+        """
+        all_rows, root_rows = [], []
+        for table, uuid, old, new in self._list_rows():
+            if uuid not in superseded:
+                all_rows.append(served.tables.get(table, {}).get(uuid) != old)
+                if None in (old, new) and is_root(self._schema, table):
+                    root_rows.append(all_rows[-1])
+        return any(root_rows or all_rows)
+
+    def _list_rows(self) -> Iterator[tuple[str, str, bytes | None, bytes | None]]:
+        for table, rows in self._rows.items():
+            for uuid, (old, new) in rows.items():
+                yield table, uuid, old, new
+
+    def _index_keys(self, table: str, row: Row) -> Iterator[tuple[str, bytes]]:
+        """Yield a key for each index of ``table``. Two rows with the same key cannot exist together."""
+        table_schema = self._schema["tables"][table]
+        for index in table_schema.get("indexes", ()):
+            values = {name: row.get(name, default_value(table_schema["columns"][name]["type"])) for name in index}
+            yield table, _to_json(values)
+
+    def _find_added(self, table: str, row: Row) -> list[str]:
+        """Return the UUIDs of the rows to add that share a unique key with ``row``."""
+        return [self._added_by_key[key] for key in self._index_keys(table, row) if key in self._added_by_key]
+
+    def _find_predecessors(self) -> dict[str, str]:
+        return {
+            uuid: predecessor
+            for table, uuid, old, new in self._list_rows()
+            if new is None and old is not None and not is_root(self._schema, table)
+            for predecessor in self._find_added(table, json.loads(old))
+        }
+
+    def _build_operations(self, superseded: Collection[str]) -> Iterator[Operation]:
+        updater = RowUpdater(self._schema, self._find_predecessors())
+        for table, uuid, old, new in self._list_rows():
+            if new is None:
+                yield {"op": "delete", **address_row(table, uuid)}
+                continue
+            row = without_references(json.loads(new), superseded) if superseded else json.loads(new)
+            if old is not None:
+                yield from updater.update(table, uuid, json.loads(old), row)
+            elif uuid not in superseded:
+                yield {"op": "insert", "table": table, "uuid": uuid, "row": row}

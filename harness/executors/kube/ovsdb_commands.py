@@ -21,7 +21,7 @@ from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KI
 from harness.cluster._restore_scripts import TRANSACT
 from harness.cluster._timeouts import extend_timeout
 from harness.cluster.names import COPY_DIRECTORY
-from harness.errors import Inconclusive, OvnswapError
+from harness.errors import Inconclusive, OvnswapError, StepFailed
 from harness.executor import Reply, strip_tool_output
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
@@ -314,7 +314,7 @@ def restore(api: ApiServerClient, container: ContainerRef, database: Database, p
             break
     if result.is_outcome_unknown:
         why = "the restore is a single transaction, which may or may not have been committed"
-        todo = "check the contents of the database, then rerun the command"
+        todo = "run ovnswap resume, then check the contents of the database"
         raise Inconclusive(f"restoring {database} through {container.pod}: {result.error}", why=why, todo=todo)
     return to_reply(result)
 
@@ -326,9 +326,13 @@ def restore_rows(api: ApiServerClient, container: ContainerRef, database: Databa
     """
     command = ["sh", "-c", TRANSACT, "sh", f"/var/run/ovn/ovn{database}_db.sock", str(len(transaction))]
     result = pod_exec.run(api, container, command, BACKUP_TIMEOUT, stdin=transaction)
+    if result.verdict is ExecOutcome.NOT_STARTED:
+        raise StepFailed(
+            f"exec failed in {container.pod}: {result.text}", why="no row was changed", todo="rerun this command"
+        )
     if result.is_outcome_unknown:
         why = "the restore is a single transaction, which may or may not have been committed"
-        todo = "rerun this command, which shows and applies any remaining difference"
+        todo = "run ovnswap resume, then check the contents of the database"
         raise Inconclusive(f"restoring {database} through {container.pod}: {result.error}", why=why, todo=todo)
     return to_reply(result)
 

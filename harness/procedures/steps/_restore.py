@@ -11,23 +11,35 @@ import json
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import ClassVar, cast
+from typing import Any, ClassVar, cast
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
 from harness.cluster._copy_scripts import as_one_line
 from harness.cluster._restore_scripts import NOT_SENT, STAGE
-from harness.cluster._row_difference import DatabaseRows, RowDifference, compare_rows, read_rows
+from harness.cluster._row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
 from harness.cluster.backup_file import INSTALLATION_ID_OPTION, check_readable
 from harness.cluster.backup_sources import select_sources
-from harness.errors import Refused, StepFailed
+from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentKind, with_comment
 from harness.util.quoting import clean, quote_path, word
 
-_CONFLICT_ERRORS = ("timed out", "duplicate uuid", "constraint violation", "referential integrity violation")
-"""The errors with which OVSDB rejects a restore if another client has changed the rows since they were copied."""
+_CONFLICT_ERRORS = ("constraint violation", "referential integrity violation")
+"""The errors with which OVSDB rejects a restore that conflicts with a newer write. It has then changed nothing.
+
+"duplicate uuid" is not among them. A server that loses leadership executes its pending transactions again, even if the
+new leader commits them (``ovsdb_trigger_try`` in ovsdb/trigger.c).
+"""
+
+_MAX_COPIES = 3
+"""How often an online restore copies the database before it gives up."""
+
+_MAX_ATTEMPTS_PER_COPY = 30
+
+_READ_BACK_DELAY = 2.0
+"""The time that the followers get to apply the transaction, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,15 +68,23 @@ def compare_with_backup(
     Raise :class:`Refused` if the backup is from another installation or has another schema, or if no member is known to
     have the current rows. Raise :class:`StepFailed` if no member can be copied.
     """
-    for node in select_sources(view, database):
-        if (copy := executor.backup(database, node)).ok:
-            break
-    else:
-        raise StepFailed(f"failed to copy {database}: {copy.text}", why="no row was changed", todo="rerun this command")
-    current, backup = read_rows(Path(copy.text)), _read_backup_rows(file, digest)
+    return _copy_and_compare(executor, view, database, file, digest).summarize()
+
+
+def _copy_and_compare(
+    executor: Executor, view: ClusterView, database: Database, file: str, digest: str
+) -> RowComparison:
+    current, backup = _copy_rows(executor, view, database), _read_backup_rows(file, digest)
     _require_same_installation(view, file, backup.installation_id, current.installation_id)
     _require_same_schema(view, database, file, backup, current)
-    return compare_rows(current, backup)
+    return RowComparison(current, backup)
+
+
+def _copy_rows(executor: Executor, view: ClusterView, database: Database) -> DatabaseRows:
+    for node in select_sources(view, database):
+        if (copy := executor.backup(database, node)).ok:
+            return read_rows(Path(copy.text))
+    raise StepFailed(f"failed to copy {database}: {copy.text}", why="no row was changed", todo="rerun this command")
 
 
 @lru_cache(maxsize=1)
@@ -159,8 +179,11 @@ class CompareBackup(Step):
 class RestoreBackup(Step):
     """Write the rows that differ from the backup to the running database, in a single transaction.
 
-    Every row keeps its UUID, and equal rows are not touched. The transaction fails if one of its rows has changed since
-    the step copied the database. The step is refused if the transaction could cause an election.
+    Every row keeps its UUID, and equal rows are not touched. Rows that other clients create or delete after the step
+    has copied the database stay that way. The step is refused if the transaction could cause an election.
+
+    :class:`Refused` and :class:`StepFailed` mean that no row was changed. If the transaction may have been committed,
+    the step never sends it again, and every failure is :class:`Inconclusive`.
 
     The printed command is ``ovsdb-client restore``, which instead re-creates every row with a new UUID.
     """
@@ -194,47 +217,111 @@ class RestoreBackup(Step):
         if not can_restore_rows(executor):
             self._require_response(executor.restore(self.database, leader[0], Path(self.file)))
             return Reply(0, "restored: this backend cannot apply a difference, so it replaced all rows")
-        difference = compare_with_backup(executor, view, self.database, self.file, self.digest)
-        if not difference.tables:
-            return Reply(0, str(difference))
-        if difference.blocking_seconds > max_blocking_seconds(view, self.database):
-            raise Refused(
-                f"the difference is too large for one transaction: {difference}",
-                why=f"blocking the servers for about {difference.blocking_seconds:.1f} s could cause an election",
-                todo=self._offline_advice,
-            )
-        leader = executor.view().leader(self.database) or leader  # A large copy takes minutes.
-        reply = cast(BackupRestores, executor).restore_rows(self.database, leader[0], difference.transaction)
+        limit = max_blocking_seconds(view, self.database)
+        for _ in range(_MAX_COPIES):
+            comparison, view = self._compare(executor, view)
+            difference = comparison.summarize()
+            if not difference.tables:
+                return Reply(0, str(difference))
+            if difference.blocking_seconds > limit:
+                raise Refused(
+                    f"the difference is too large for one transaction: {difference}",
+                    why=f"blocking the servers for about {difference.blocking_seconds:.1f} s could cause an election",
+                    todo=self._offline_advice,
+                )
+            node = (view.leader(self.database) or leader)[0]
+            conflict, superseded = self._commit(executor, node, comparison)
+            if not conflict:
+                remark = self._verify(executor, leader[1].cluster_id, comparison, superseded)
+                return Reply(0, f"restored: {difference}{remark}")
+        raise StepFailed(
+            f"{self.title}: another client kept making conflicting changes",
+            why=f"the server rejected the transaction, so no row was changed; {conflict}",
+            todo=f"rerun this command. If it fails again, {self._offline_advice}",
+        )
+
+    def _compare(self, executor: Executor, view: ClusterView) -> tuple[RowComparison, ClusterView]:
+        """Return the differing rows and a new view, because a large copy takes minutes."""
+        try:
+            return _copy_and_compare(executor, view, self.database, self.file, self.digest), executor.view()
+        except (Refused, StepFailed):
+            raise
+        except OvnswapError as error:
+            raise StepFailed(error.seen, why="no row was changed", todo=error.todo) from error
+
+    def _commit(self, executor: Executor, node: str, comparison: RowComparison) -> tuple[str, set[str]]:
+        """Commit the transaction. Return the conflict that prevented this or "", and the UUIDs of the omitted rows.
+
+        A row cannot return if a client has taken its name since the copy. A rejected attempt reveals these rows, so the
+        next one follows immediately. The first attempt does not read the names, because that scans whole tables.
+        """
+        superseded: set[str] = set()
+        for attempt in range(_MAX_ATTEMPTS_PER_COPY):
+            transaction = comparison.build_transaction(superseded, select_keys=attempt > 0)
+            results, conflict = self._send(executor, node, transaction)
+            if not conflict:
+                break
+            found = comparison.find_superseded(results)
+            if attempt > 0 and found <= superseded:
+                break
+            superseded |= found
+        return conflict, superseded
+
+    def _send(self, executor: Executor, node: str, transaction: bytes) -> tuple[list[Any], str]:
+        """Return the results, and the conflict if the server rejected the transaction. Both cases have exit code 0."""
+        try:
+            reply = cast(BackupRestores, executor).restore_rows(self.database, node, transaction)
+        except Inconclusive as error:
+            raise self._build_inconclusive(error.seen) from error
         if reply.code == NOT_SENT:
             raise Refused(reply.text, why="no row was changed", todo=self._offline_advice)
         self._require_response(reply)
-        self._require_commit(reply.text)
-        return Reply(0, f"restored: {difference}")
+        try:
+            results = json.loads(reply.text)
+            failure = next((result for result in results if result and "error" in result), None)
+            if failure is None:
+                return results, ""
+            message = clean(f"{failure['error']}: {failure.get('details', '')}"[:300])
+        except (ValueError, TypeError):
+            raise self._build_inconclusive(f"invalid response: {clean(reply.text[:200])}") from None
+        if failure["error"] not in _CONFLICT_ERRORS:
+            raise self._build_inconclusive(message)
+        return results, message
+
+    def _verify(
+        self, executor: Executor, cluster_id: str | None, comparison: RowComparison, superseded: set[str]
+    ) -> str:
+        """Check that the servers serve the restored rows. Return a remark on those that other clients overrode."""
+        why = "the leader acknowledged the transaction"
+        try:
+            executor.sleep(_READ_BACK_DELAY)
+            view = executor.view()
+            served = _copy_rows(executor, view, self.database)
+        except OvnswapError as error:
+            raise self._build_inconclusive(f"failed to verify the result: {error.seen}", why) from error
+        if any(status.cluster_id != cluster_id for _, status in view.leaders(self.database)):
+            raise self._build_inconclusive(f"the cluster ID of {self.database} changed during the restore", why)
+        if not comparison.is_applied(served, superseded):
+            why += ", so another client may have reverted it"
+            raise self._build_inconclusive(f"{self.database} does not serve the restored rows", why)
+        if unrestored := comparison.find_unrestored(served):
+            return f"; newer writes override {len(unrestored)} of these rows, such as {unrestored[0]}"
+        return ""
 
     @property
     def _offline_advice(self) -> str:
         return f"restore it while {CENTRAL} is stopped: ovnswap apply restore {quote_path(self.file)} --offline"
 
     def _require_response(self, reply: Reply) -> None:
-        why = "the restore is a single transaction, so it was applied either completely or not at all"
-        self.accepted(reply, "rerun this command, which shows and applies any remaining difference", why)
+        if not reply.ok:
+            raise self._build_inconclusive(reply.text)
 
-    def _require_commit(self, response: str) -> None:
-        """Raise :class:`StepFailed` unless every operation succeeded. ovsdb-client exits with 0 in either case."""
-        try:
-            failure = next((result for result in json.loads(response) if result and "error" in result), None)
-        except (ValueError, TypeError):
-            self._require_response(Reply(1, f"invalid response: {clean(response[:200])}"))
-            return
-        if failure is None:
-            return
-        error = clean(f"{failure['error']}: {failure.get('details', '')}"[:300])
-        if failure["error"] not in _CONFLICT_ERRORS:
-            self._require_response(Reply(1, f"{error}; if this error persists, {self._offline_advice}"))
-        raise StepFailed(
-            f"{self.title}: another client changed the affected rows during the restore",
-            why=f"the server rejected the transaction, so no row was changed; {error}",
-            todo=f"rerun this command. If the rows keep changing, {self._offline_advice}",
+    def _build_inconclusive(self, problem: str, why: str = "") -> Inconclusive:
+        return Inconclusive(
+            f"{self.title}: {problem}",
+            why=why or "the restore is a single transaction, so it was applied either completely or not at all",
+            todo="run the remaining steps: ovnswap resume; "
+            f"then check which rows still differ: ovnswap plan restore {quote_path(self.file)}",
         )
 
 

@@ -174,22 +174,96 @@ def test_restore_sends_transaction_that_exceeds_argument_limit(network, tmp_path
     _assert_members_have(network, expected)
 
 
-def test_restore_changes_nothing_if_affected_row_changes_and_succeeds_when_rerun(network, tmp_path, monkeypatch):
-    path, lab = tmp_path / "nb.backup", network.lab
+def _restore_with_writes(network, path, monkeypatch, before, after=lambda: None):
+    """Restore ``path``, and call the functions around each transaction. Return whether each one was committed."""
+    send, commits = network.lab.restore_rows, []
+
+    def send_between_writes(*arguments):
+        before(len(commits))
+        reply = send(*arguments)
+        commits.append('"error"' not in reply.text)
+        if commits[-1]:
+            after()
+        return reply
+
+    monkeypatch.setattr(network.lab, "restore_rows", send_between_writes)
+    run(network.lab, network.plan(path))
+    return commits
+
+
+def _rows_by_name(network):
+    return {row.get("name"): row for row in network.rows(NB).values()}
+
+
+def test_restore_commits_first_attempt_and_keeps_concurrent_pod_changes(network, tmp_path, monkeypatch):
+    path, recreate = tmp_path / "nb.backup", "lsp-del {0} -- lsp-add ls0 {0}".format
+    network.ctl(NB, "create Address_Set name=lost -- create Address_Set name=set addresses=a")
+    network.ctl(NB, "pg-set-ports group pod0 pod3 pod6 -- lsp-set-addresses pod9 unknown")
+    network.back_up(path)
+    saved, concurrent = _rows_by_name(network), {}
+    network.ctl(NB, f"destroy Address_Set lost -- lsp-add ls0 newer -- {recreate('pod0')} -- {recreate('pod3')}")
+    network.ctl(NB, "set Address_Set set addresses=b -- lsp-set-addresses pod9")
+
+    def change_pods(_attempt):
+        network.ctl(NB, f"lsp-add ls0 concurrent -- lsp-del pod6 -- {recreate('pod0')}")
+        network.ctl(NB, "add Address_Set set addresses c -- lsp-set-addresses pod9 0a:00:00:00:00:01")
+        concurrent.update(_rows_by_name(network))
+
+    assert _restore_with_writes(
+        network, path, monkeypatch, change_pods, lambda: network.ctl(NB, "lsp-add ls0 later")
+    ) == [True]
+    rows = _rows_by_name(network)
+    assert rows.keys() == saved.keys() - {"pod6"} | {"concurrent", "later"}
+    assert rows["pod0"]["_uuid"] == concurrent["pod0"]["_uuid"]
+    assert rows["pod3"]["_uuid"] == rows["group"]["ports"] == saved["pod3"]["_uuid"]
+    assert rows["set"]["addresses"] == ["set", ["a", "c"]]
+    assert rows["pod9"]["addresses"] == "unknown"
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, seed):
+    """The writes correspond to five changes a second, with 30 s for the copy and 1 s for each further attempt."""
+    rng, path, latest = random.Random(seed), tmp_path / "nb.backup", {}
+
+    def change_pods(count):
+        for number in rng.choices(range(150), k=count):
+            port = f"web{number}"
+            latest[port] = rng.random() < 0.7
+            line = f"--if-exists lsp-del {port} -- remove Address_Set set addresses {port}"
+            if latest[port]:
+                line += f" -- --id=@p create Logical_Switch_Port name={port} -- add Port_Group group ports @p"
+                line += (
+                    f" -- add Logical_Switch {SWITCHES[number % 3]} ports @p -- add Address_Set set addresses {port}"
+                )
+            if number < 10:
+                line += f" -- --if-exists destroy Port_Group pg{number} -- pg-add pg{number}"
+            network.ctl(NB, line)
+
+    network.ctl(NB, "create Address_Set name=lost -- create Address_Set name=set")
+    change_pods(150)
+    network.back_up(path)
+    saved = _rows_by_name(network)
+    network.ctl(NB, "destroy Address_Set lost")
+    change_pods(150)
+    latest.clear()
+    commits = _restore_with_writes(network, path, monkeypatch, lambda attempt: change_pods(5 if attempt else 150))
+    assert commits.count(True) == 1 < len(commits)
+    rows = _rows_by_name(network)
+    assert {port for port, exists in latest.items() if exists} <= rows.keys()
+    for name in {"lost", *(f"web{number}" for number in range(150))} - latest.keys():
+        assert rows.get(name, {}).get("_uuid") == saved.get(name, {}).get("_uuid")
+
+
+def test_restore_changes_nothing_if_conflict_persists(network, tmp_path, monkeypatch):
+    path = tmp_path / "nb.backup"
     network.ctl(NB, "create Address_Set name=lost")
-    expected = _without_port_status(network.back_up(path))
-    network.ctl(NB, "destroy Address_Set lost -- lsp-add ls0 newer")
-    send = lab.restore_rows
+    network.back_up(path)
+    network.ctl(NB, "destroy Address_Set lost -- create Load_Balancer_Group name=newer")
+    group = _rows_by_name(network)["newer"]["_uuid"][1]
 
-    def send_after_other_client(*arguments):
-        network.ctl(NB, "lsp-add ls0 concurrent")
-        return send(*arguments)
+    def refer_to_deleted_row(attempt):
+        network.ctl(NB, f"create Logical_Switch name=user{attempt} load_balancer_group={group}")
 
-    with monkeypatch.context() as patch:
-        patch.setattr(lab, "restore_rows", send_after_other_client)
-        with pytest.raises(StepFailed, match="another client"):
-            run(lab, network.plan(path))
-    names = {row.get("name") for row in network.rows(NB).values()}
-    assert names & {"lost", "newer", "concurrent"} == {"newer", "concurrent"}
-    run(lab, network.plan(path))
-    _assert_members_have(network, expected)
+    with pytest.raises(StepFailed, match="--offline"):
+        _restore_with_writes(network, path, monkeypatch, refer_to_deleted_row)
+    assert _rows_by_name(network).keys() & {"lost", "newer", "user0"} == {"newer", "user0"}

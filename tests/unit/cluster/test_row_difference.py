@@ -90,15 +90,23 @@ def test_rows_are_equal_despite_log_of_diffs_defaults_and_ephemeral_columns(tmp_
 
 
 @pytest.mark.parametrize(
-    ("concurrent_change", "is_rejected"),
-    [({A: {"flag": True}}, True), ({A: None}, True), ({B: {"count": 1}}, True), ({C: {"count": 1}}, False)],
+    ("concurrent_change", "names"),
+    [({A: {"flag": True}}, "ac"), ({A: None}, "c"), ({B: {"count": 1}}, "ac"), ({B: None}, "ac"), ({C: None}, "a")],
 )
-def test_transaction_fails_only_if_affected_row_has_changed(tmp_path, concurrent_change, is_rejected):
-    rows = {"T": {A: {"name": "changed"}, B: {"name": "deleted"}, C: {"name": "equal"}}}
-    saved = write(tmp_path / "saved", {"T": {A: {"name": "a"}, C: {"name": "equal"}}})
+def test_transaction_succeeds_if_rows_have_changed_since_copy(tmp_path, concurrent_change, names):
+    rows = {"T": {A: {"name": "changed"}, B: {"name": "deleted"}, C: {"name": "c"}}}
+    saved = write(tmp_path / "saved", {"T": {A: {"name": "a"}, C: {"name": "c"}}})
     difference = compare_rows(read_rows(write(tmp_path / "copy", rows)), read_rows(saved))
     live = write(tmp_path / "live", rows, {"T": concurrent_change})
-    before = select(live)
-    results = transact(live, difference.transaction)
-    assert any("error" in result for result in results if result) == is_rejected
-    assert (select(live) == before) == is_rejected
+    transact(live, difference.transaction)
+    assert {row["name"] for row in select(live).values()} == set(names)
+
+
+def test_transaction_keeps_map_entries_written_since_copy(tmp_path):
+    def write_options(name, **options):
+        return write(tmp_path / name, {"T": {A: {"options": ["map", list(options.items())]}}})
+
+    saved, copy = write_options("saved", a="1", b="1", c="1"), write_options("copy", a="2", b="2", d="2")
+    live = write_options("live", a="2", b="3", d="2", e="3")
+    transact(live, compare_rows(read_rows(copy), read_rows(saved)).transaction)
+    assert dict(select(live)[A]["options"][1]) == {"a": "1", "b": "3", "c": "1", "e": "3"}

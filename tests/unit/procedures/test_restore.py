@@ -14,7 +14,7 @@ import pytest
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster._restore_scripts import NOT_SENT
-from harness.errors import BadInput, Refused, StepFailed
+from harness.errors import BadInput, Inconclusive, Refused, StepFailed
 from harness.executor import Reply
 from harness.operations._restore_difference import with_comparison
 from harness.procedures.plan import load
@@ -175,9 +175,9 @@ LARGE_NAMES = tuple(f"{number}{'x' * 100_000}" for number in range(4))
 
 
 class ScriptedExecutor(FileBackedExecutor):
-    """An executor that records the nodes that it contacts, and answers a restore with ``reply``."""
+    """An executor that records the nodes that it contacts, and applies a restore unless ``reply`` is set."""
 
-    def __init__(self, now, view, reply=Reply(0, "[{}]")):  # noqa: B008
+    def __init__(self, now, view, reply=None):
         super().__init__(now)
         self.view, self.reply, self.copied, self.written = lambda: view, reply, [], []
 
@@ -185,9 +185,14 @@ class ScriptedExecutor(FileBackedExecutor):
         self.copied.append(node)
         return super().backup(database, node) if self.now else Reply(1, "no space left")
 
-    def restore_rows(self, _database, node, _transaction):
+    def restore_rows(self, _database, node, transaction):
         self.written.append(node)
-        return self.reply
+        if self.reply is not None:
+            return self.reply
+        return Reply(0, subprocess.check_output(["ovsdb-tool", "transact", self.now, transaction], text=True))
+
+    def sleep(self, _seconds):
+        return
 
 
 def with_election_timer(view, milliseconds):
@@ -237,7 +242,7 @@ def test_restore_copies_from_follower_and_writes_to_leader(backup_and_now):
     plan = restore(view, str(backup))
     for step_type in (CompareBackup, RestoreBackup):
         assert "Address_Set: 1 added" in find_step(plan, step_type).act(executor, view).text
-    assert len(executor.copied) == 2
+    assert len(executor.copied) == 3
     assert leader not in executor.copied
     assert executor.written == [leader]
 
@@ -252,17 +257,33 @@ def test_restore_sends_nothing_if_no_row_differs(backup_and_now):
 @pytest.mark.parametrize(
     ("reply", "error_type", "pattern"),
     [
-        (Reply(0, '[{},{"error":"timed out"},null]'), StepFailed, "no row was changed"),
-        (Reply(0, '[{},{},{"error":"I/O error"}]'), StepFailed, "I/O error.*completely or not at all"),
-        (Reply(0, ""), StepFailed, "completely or not at all"),
-        (Reply(142, "Alarm clock"), StepFailed, "completely or not at all"),
+        (Reply(0, '[{},{},{"error":"constraint violation"}]'), StepFailed, "no row was changed"),
+        (Reply(0, '[{},{},{"error":"I/O error"}]'), Inconclusive, "I/O error.*ovnswap resume"),
+        (Reply(0, '[{},{"error":"duplicate uuid"}]'), Inconclusive, "ovnswap resume"),
+        (Reply(0, "[{},{}]"), Inconclusive, "ovnswap resume"),  # The server acknowledges, but lacks the row.
+        (Reply(0, ""), Inconclusive, "ovnswap resume"),
+        (Reply(142, "Alarm clock"), Inconclusive, "ovnswap resume"),
         (Reply(NOT_SENT, "python3 not found"), Refused, "--offline"),
     ],
 )
 def test_failed_restore_reports_state_of_database(backup_and_now, reply, error_type, pattern):
     (backup, now), view = backup_and_now, healthy(3).view()
+    executor = ScriptedExecutor(now, view, reply)
     with pytest.raises(error_type, match=pattern):
-        find_step(restore(view, str(backup)), RestoreBackup).act(ScriptedExecutor(now, view, reply), view)
+        find_step(restore(view, str(backup)), RestoreBackup).act(executor, view)
+    assert (len(executor.written) > 1) == (error_type is StepFailed)
+
+
+@pytest.mark.parametrize("attribute", ["now", "view"], ids=["copy fails", "cluster ID changes"])
+def test_restore_is_inconclusive_if_result_cannot_be_verified(backup_and_now, attribute):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    reports = tuple(replace(report, status=replace(report.status, cluster_id="other")) for report in view.reports)
+    after_commit = {"now": None, "view": lambda: replace(view, reports=reports)}
+    executor = ScriptedExecutor(now, view)
+    executor.sleep = lambda _seconds: setattr(executor, attribute, after_commit[attribute])
+    with pytest.raises(Inconclusive, match="ovnswap resume"):
+        find_step(restore(view, str(backup)), RestoreBackup).act(executor, view)
+    assert len(executor.written) == 1
 
 
 def test_failed_copy_appears_in_plan_and_stops_first_step(backup_and_now):

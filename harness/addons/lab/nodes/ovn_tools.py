@@ -19,6 +19,7 @@ from fake_raft.profile import Profile
 from fake_raft.startup import replay
 from fake_raft.state import State
 from fake_raft.status import CommandReply
+from harness.addons.lab.nodes._restored_rows import apply_restores, describe_restore
 from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
 from harness.addons.lab.shell.coreutils import split_options
@@ -133,10 +134,10 @@ class OvnTools:
         if args[:1] == ["wait"] and args[3:] == ["removed"]:
             return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
-        column = ""
-        with suppress(ValueError, IndexError, TypeError):
+        column, row = "", "restored"
+        with suppress(ValueError, LookupError, TypeError):
             if args[0] == "transact" and _is_restore(args[2]):
-                schema = json.loads(args[2])[:1]
+                schema, row = json.loads(args[2])[:1], describe_restore(args[2])
             elif args[0] == "transact":
                 name, operation = json.loads(args[2])
                 is_supported = operation["op"] in ("select", "mutate", "wait")
@@ -155,7 +156,6 @@ class OvnTools:
             return call.fail(f'failed to connect to "{args[1]}" (No such file or directory)')
         if operation is not None and operation["op"] == "wait":
             return await self._wait_for_entry(call, server, operation, float(options.get("timeout") or 10))
-        row = "restored"
         if operation is not None:
             inserted = [
                 pair for _, verb, (_, pairs) in operation.get("mutations", ()) if verb == "insert" for pair in pairs
@@ -230,7 +230,7 @@ class OvnTools:
             await self._sleep(min(seconds, timeout))
             if seconds > timeout:
                 return TIMEOUT_EXIT_CODE
-        call.streams.out(to_standalone(Disk(FileHeader(database.schema, "", "", None, data=tuple(rows)))))
+        call.streams.out(to_standalone(Disk(FileHeader(database.schema, "", "", None, data=apply_restores(rows)))))
         return 0
 
     # -- ovn-appctl -----------------------------------------------------------------------------------------------

@@ -1,0 +1,35 @@
+"""Record an online restore on a simulated server, so that later backups show its result.
+
+A simulated database is a list of names to which clients can only append. A restore therefore appends one entry that
+describes its changes.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+
+from fake_raft.file_data import row_uuid
+
+_PREFIX = "restored rows "
+
+
+def describe_restore(transaction: str) -> str:
+    """Return the entry that records the insertions and deletions of ``transaction``."""
+    _, *operations = json.loads(transaction)
+    inserted = [operation["row"].get("name", "") for operation in operations if operation["op"] == "insert"]
+    deleted = [operation["where"][0][2][1] for operation in operations if operation["op"] == "delete"]
+    return _PREFIX + json.dumps([inserted, deleted])
+
+
+def apply_restores(entries: Iterable[str]) -> tuple[str, ...]:
+    """Return the rows that remain after the restores among ``entries``."""
+    rows: list[str] = []
+    for entry in entries:
+        if entry.startswith(_PREFIX):
+            inserted, deleted = json.loads(entry.removeprefix(_PREFIX))
+            deleted_uuids = set(deleted)
+            rows = [row for row in rows if row_uuid(row) not in deleted_uuids] + inserted
+        else:
+            rows.append(entry)
+    return tuple(rows)
