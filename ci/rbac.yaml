@@ -4,6 +4,7 @@
 #   ovnswap-operate   Run a procedure.
 #   ovnswap-clean     Create the pod that moves a node's database files aside, and the pod of `verify --canary`.
 #   ovnswap-logs      Optional: show the last log lines of a pod that keeps restarting.
+#   ovnswap-ports     Optional: find the outdated ports that a restore or a recovery brings back.
 #
 # If ovn-central runs in another namespace, such as cozy-kubeovn, change each `namespace: kube-system` below. Then run:
 #
@@ -133,4 +134,26 @@ metadata:
   name: ovnswap-logs
   namespace: kube-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ovnswap-logs}
+subjects: [{kind: ServiceAccount, name: ovnswap, namespace: kube-system}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ovnswap-ports
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  - apiGroups: [kubeovn.io]
+    resources: [ips, vips]
+    verbs: [list]
+  - apiGroups: [kubevirt.io]
+    resources: [virtualmachines]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ovnswap-ports
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ovnswap-ports}
 subjects: [{kind: ServiceAccount, name: ovnswap, namespace: kube-system}]

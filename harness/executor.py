@@ -14,7 +14,7 @@ import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from harness.cluster import ClusterView, Database, NodeFiles, Report, RolloutStatus
+    from harness.cluster._port_owners import OwnerResource
     from harness.cluster.client_history import Client
     from harness.cluster.faults import Fault, FaultKind, FaultPlan
     from harness.cluster.raft_events import RaftEvent
@@ -262,6 +263,19 @@ class BackupRestores(Protocol):
         """
 
 
+class PortAccess(Protocol):
+    """Optional methods that compare the ports in nb with Kubernetes. An executor implements all of them or none."""
+
+    def query_ports(self, via: str, transaction: bytes) -> Reply:
+        """Send a read-only transaction to the nb server on node ``via``. The reply contains the results as JSON."""
+
+    def delete_ports(self, via: str, transaction: bytes) -> Reply:
+        """Send a transaction that deletes ports. The reply also fails if the outcome is unknown."""
+
+    def list_port_owners(self, resource: OwnerResource) -> Iterable[Mapping[str, Any]] | None:
+        """Return the current objects of ``resource`` in all namespaces, or None if the user may not list them."""
+
+
 class LabExecutor(Executor, Protocol):
     """An executor that creates its own cluster and supports fault injection."""
 
@@ -398,9 +412,20 @@ def can_restore_rows(executor: object) -> bool:
 
     The simulator does not, because it has no real rows. Neither do executors that were written for an earlier release.
     """
+    return find_optional_method(_unwrap(executor), BackupRestores.restore_rows) is not None
+
+
+def find_port_access(executor: object) -> PortAccess | None:
+    """Return ``executor`` if both it and the executor behind any wrappers implement :class:`PortAccess`."""
+    if all(find_optional_method(layer, PortAccess.query_ports) for layer in (executor, _unwrap(executor))):
+        return cast(PortAccess, executor)
+    return None
+
+
+def _unwrap(executor: object) -> object:
     while (inner := getattr(executor, "inner", None)) is not None:
         executor = inner
-    return find_optional_method(executor, BackupRestores.restore_rows) is not None
+    return executor
 
 
 def list_leftovers(executor: Executor) -> list[str]:

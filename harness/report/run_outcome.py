@@ -16,6 +16,7 @@ from harness.executors import LAB_BACKENDS
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
 from harness.procedures.steps._restore import FollowUp
+from harness.report._port_text import format_port_lines, serialize_ports
 from harness.report._switch_text import format_run_restarts, serialize_restarts
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
@@ -131,7 +132,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
             lines.append(f"backup:  {rows} of {step.database} from {step.source}, saved in {clean(recorded.reply)}")
     if run.end is not None:
         lines += end_lines(run.end)
-    return lines
+    return [*lines, *format_port_lines(run.plan, run.steps)]
 
 
 def _unobserved_lines(run: RunOutcome) -> list[str]:
@@ -239,6 +240,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
             for database, periods in run.unobserved.items()
         },
         "end": final_state,
+        **serialize_ports(run.steps),
     }
 
 

@@ -17,6 +17,7 @@ from harness.executor import (
     Executor,
     LabExecutor,
     NodeCommands,
+    PortAccess,
     Reply,
     Timing,
     check_conversion,
@@ -108,6 +109,8 @@ class ExecutorWrapper:
     files = _delegated(Executor.files)
     rollout_status = _delegated(Executor.rollout_status)
     backup = _delegated(Executor.backup)
+    query_ports = _delegated(PortAccess.query_ports)
+    list_port_owners = _delegated(PortAccess.list_port_owners)
 
     def previous_log(self, pod: str, lines: int) -> Reply:
         return previous_log(self.inner, pod, lines)
@@ -143,6 +146,7 @@ class ExecutorWrapper:
     restore = _intercepted(Executor.restore)
     restore_rows = _intercepted(BackupRestores.restore_rows)
     stage_backup = _intercepted(BackupRestores.stage_backup)
+    delete_ports = _intercepted(PortAccess.delete_ports)
     reset_agents = _intercepted(Executor.reset_agents)
     remove_chassis = _intercepted(Executor.remove_chassis)
     cordon = _intercepted(NodeCommands.cordon)

@@ -35,6 +35,7 @@ from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
 from harness.procedures.steps import ClearFiles, Problem, RollNextPod, SetAside, Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._check_commands import move_leader_off
+from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
 from harness.report.text import check_lines
@@ -188,9 +189,10 @@ class _Walkthrough:
                 return True
             try:
                 if answer == "r" and self.locked is not None:
-                    Runner(
-                        self.locked.executor, Plan(ProcedureName.GUIDED, self.request.verb, None, None, (step,))
-                    ).run()
+                    single_step = Plan(ProcedureName.GUIDED, self.request.verb, None, None, (step,))
+                    result = Runner(self.locked.executor, single_step).run()
+                    for line in format_port_lines(single_step, result.outcomes):
+                        print_message(line)
                 elif answer and self.load_file is not None and Path(answer).exists():
                     self.load_file(answer)
                 elif answer or self.load_file is not None:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster._northd_lock import build_northd_script
+from harness.cluster._port_owners import OwnerResource
 from harness.cluster._quorum import QuorumReader
 from harness.cluster._switch_restarts import RestartCounter, SwitchReader
 from harness.cluster.addresses import host_of
@@ -31,7 +32,7 @@ from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.backend import RETRY_DELAY, Object
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, ClusterExecutor, ObjectSnapshot, is_rolling
-from harness.executors.kube import discovery, lease, ovsdb_commands, permissions, pod_log
+from harness.executors.kube import _port_access, discovery, lease, ovsdb_commands, permissions, pod_log
 from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube._status_watch import Server, StatusWatch
 from harness.executors.kube.api import ApiServerClient, RemoteObjects
@@ -453,6 +454,20 @@ class KubernetesExecutor(ClusterExecutor):
         if not self._get_node(node).ready:
             return Reply(255, f"cannot access the files on {node} because the node is not Ready")
         return self.directories.stage_backup(node, database, path.read_bytes(), name)
+
+    def query_ports(self, via: str, transaction: bytes) -> Reply:
+        """See :class:`harness.executor.PortAccess`."""
+        return self._run_in_container(via, lambda container: _port_access.transact(self.api, container, transaction))
+
+    def delete_ports(self, via: str, transaction: bytes) -> Reply:
+        """See :class:`harness.executor.PortAccess`."""
+        return self._run_in_container(
+            via, lambda container: _port_access.transact(self.api, container, transaction), modifies_cluster=True
+        )
+
+    def list_port_owners(self, resource: OwnerResource) -> Iterator[Object] | None:
+        """See :class:`harness.executor.PortAccess`."""
+        return _port_access.list_owners(self.api, resource)
 
     def reset_agents(self) -> Reply:
         """Make each ovn-controller forget the sb log index that it last saw, so that it accepts a rebuilt sb.

@@ -60,14 +60,22 @@ OPERATE_PERMISSIONS = (
 CLEAN_PERMISSIONS = (*_permissions_for_verbs("create delete", "pods"),)
 LOG_PERMISSIONS = (Permission("get", "pods/log"),)
 """An optional permission. Without it, a run prints a kubectl command in place of the log of a pod that restarts."""
+_PORT_PERMISSIONS = (
+    Permission("list", "pods", is_cluster_scoped=True),
+    Permission("list", "ips", "kubeovn.io", is_cluster_scoped=True),
+    Permission("list", "vips", "kubeovn.io", is_cluster_scoped=True),
+    Permission("list", "virtualmachines", "kubevirt.io", is_cluster_scoped=True),
+)
+"""Optional permissions. Without them, a restore or a recovery reports that it could not check the ports."""
 PERMISSIONS_BY_ROLE = {
     "observe": OBSERVE_PERMISSIONS,
     "operate": OPERATE_PERMISSIONS,
     "clean": CLEAN_PERMISSIONS,
     "logs": LOG_PERMISSIONS,
+    "ports": _PORT_PERMISSIONS,
 }
 """The permissions by role. ``observe`` reads the cluster, ``operate`` adds what a procedure needs, ``clean`` creates
-helper pods to clear a node's files, and ``logs`` reads pod logs.
+helper pods to clear a node's files, ``logs`` reads pod logs, and ``ports`` lists the owners of the ports in nb.
 """
 
 

@@ -9,6 +9,7 @@ shows how to use the steps in your own procedure. The classes' docstrings are pu
 
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
+from harness.procedures.steps._ports import RemoveOutdatedPorts
 from harness.procedures.steps._restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
@@ -111,6 +112,7 @@ __all__ = [
     "RemoveChassis",
     "RemoveDirectory",
     "RemoveFile",
+    "RemoveOutdatedPorts",
     "RemoveStale",
     "ResetAgents",
     "RestartOutdated",

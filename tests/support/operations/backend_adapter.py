@@ -84,6 +84,11 @@ class LabApi(kube_api.ApiServerClient):
         if method == "get_code":
             major, minor = self.lab.spec.versions.kubernetes
             return {"major": str(major), "minor": str(minor)}
+        if method == "list_cluster_custom_object":
+            custom = resources.find_resource(self.objects.resources, *args)
+            if custom is None:
+                raise kube_api.ApiRequestError(404, "the server could not find the requested resource", sent=False)
+            method = f"list_{custom.kind.lower()}"
         match = METHOD.fullmatch(method)
         assert match is not None, method
         verb, noun = match.groups()
@@ -98,6 +103,8 @@ class LabApi(kube_api.ApiServerClient):
         selectors = {
             "labelSelector": options.get("label_selector", ""),
             "fieldSelector": options.get("field_selector", ""),
+            "limit": str(options.get("limit", "")),
+            "continue": options.get("_continue", ""),
         }
         response_options = ResponseOptions.parse(
             {**selectors, "dryRun": options.get("dry_run", "")}, "", kube_api.FIELD_MANAGER

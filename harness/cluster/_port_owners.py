@@ -1,0 +1,124 @@
+"""Index the addresses that Kubernetes assigns to Kube-OVN's ports.
+
+The names and annotations follow Kube-OVN's ``markAndCleanLSP`` (pkg/controller/gc.go) and ``InitIPAM`` (init.go). Only
+a few fields of each object are kept, so a large list can be processed one page at a time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+from typing import Any
+
+from harness.cluster._switch_ports import parse_ips
+
+_DEFAULT_PROVIDER = "ovn"
+_IP_SUFFIX = ".kubernetes.io/ip_address"
+NODE_PORT_PREFIX = "node-"
+
+
+class OwnerResource(Enum):
+    """A resource whose objects own ports, with its plural name and API group. Each is served as version v1."""
+
+    PODS = "pods", ""
+    NODES = "nodes", ""
+    IPS = "ips", "kubeovn.io"
+    VIPS = "vips", "kubeovn.io"
+    MACHINES = "virtualmachines", "kubevirt.io"
+
+    def __init__(self, plural: str, group: str) -> None:
+        self.plural, self.group = plural, group
+
+    def __str__(self) -> str:
+        return f"{self.plural}.{self.group}" if self.group else self.plural
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """The addresses that one object assigns to a port. An empty field is unknown.
+
+    ``is_binding`` means that kube-ovn-controller does not give these addresses to another port. It is false for an
+    address that a pod has only requested, and for the IP object of an ordinary pod.
+    """
+
+    ips: tuple[str, ...]
+    mac: str
+    switch: str
+    is_binding: bool = True
+
+
+@dataclass
+class PortOwners:
+    """The objects that can own a port. An owner is ``NAMESPACE/NAME``, as in a port's ``external_ids:pod``.
+
+    Attributes:
+        pods: The live pods of each owner, each as its assignments by port name. A migrating virtual machine has two.
+        nodes: The assignments of the nodes, by port name.
+        ips: The assignments of the IP objects, by port name.
+        vips: The assignments of the VIPs, by owner.
+        machines: The owners that are KubeVirt virtual machines.
+        used: The switch and IP address of every interface that is allocated to a live pod.
+        denied: The resources that the user may not list.
+    """
+
+    pods: dict[str, list[dict[str, Assignment]]] = field(default_factory=dict)
+    nodes: dict[str, Assignment] = field(default_factory=dict)
+    ips: dict[str, Assignment] = field(default_factory=dict)
+    vips: dict[str, Assignment] = field(default_factory=dict)
+    machines: set[str] = field(default_factory=set)
+    used: set[tuple[str, str]] = field(default_factory=set)
+    denied: list[OwnerResource] = field(default_factory=list)
+
+    def add(self, resource: OwnerResource, item: Mapping[str, Any]) -> None:
+        """Add one object from the API server."""
+        metadata, spec = item["metadata"], item.get("spec") or {}
+        name = metadata["name"]
+        if resource is OwnerResource.PODS:
+            self._add_pod(item)
+        elif resource is OwnerResource.NODES:
+            self.nodes[NODE_PORT_PREFIX + name] = _read_annotations(metadata, _DEFAULT_PROVIDER)
+        elif resource is OwnerResource.MACHINES:
+            self.machines.add(f"{metadata['namespace']}/{name}")
+        elif resource is OwnerResource.VIPS:
+            status = item.get("status") or {}
+            ips = parse_ips(f"{status.get('v4ip', '')} {status.get('v6ip', '')}")
+            self.vips[f"{spec.get('namespace', '')}/{name}"] = Assignment(ips, "", spec.get("subnet", ""))
+        elif not metadata.get("deletionTimestamp"):
+            has_label = (metadata.get("labels") or {}).get("ovn.kubernetes.io/ip_reserved") == "true"
+            is_reserved = has_label or spec.get("podType") in ("StatefulSet", "VirtualMachine")
+            ips, mac = parse_ips(spec.get("ipAddress", "")), spec.get("macAddress", "").lower()
+            self.ips[name] = Assignment(ips, mac, spec.get("subnet", ""), is_reserved)
+
+    def _add_pod(self, pod: Mapping[str, Any]) -> None:
+        metadata = pod["metadata"]
+        parents = {parent["kind"]: parent["name"] for parent in metadata.get("ownerReferences") or ()}
+        if pod["spec"].get("hostNetwork") or (_has_finished(pod) and "StatefulSet" not in parents):
+            return
+        keys = metadata.get("annotations") or ()
+        providers = [key.removesuffix(_IP_SUFFIX) for key in keys if key.endswith(_IP_SUFFIX)]
+        # The controller's option --keep-vm-ip decides whether a port is named after the machine or after its pod.
+        for name in filter(None, (metadata["name"], parents.get("VirtualMachineInstance"))):
+            interfaces = {}
+            for provider in providers:
+                suffix = "" if provider == _DEFAULT_PROVIDER else f".{provider}"
+                assignment = _read_annotations(metadata, provider)
+                interfaces[f"{name}.{metadata['namespace']}{suffix}"] = assignment
+                if assignment.is_binding:
+                    self.used.update((assignment.switch, ip) for ip in assignment.ips)
+            self.pods.setdefault(f"{metadata['namespace']}/{name}", []).append(interfaces)
+
+
+def _read_annotations(metadata: Mapping[str, Any], provider: str) -> Assignment:
+    annotations = metadata.get("annotations") or {}
+    keys = "ip_address", "mac_address", "logical_switch", "allocated"
+    ips, mac, switch, allocated = (annotations.get(f"{provider}.kubernetes.io/{key}", "") for key in keys)
+    return Assignment(parse_ips(ips), mac.lower(), switch, allocated == "true")
+
+
+def _has_finished(pod: Mapping[str, Any]) -> bool:
+    """Return whether Kube-OVN releases the addresses of a pod in this phase (``isPodStatusPhaseAlive`` in pod.go)."""
+    status, policy = pod.get("status") or {}, pod["spec"].get("restartPolicy", "Always")
+    if status.get("phase") == "Succeeded":
+        return bool(policy != "Always")
+    return status.get("phase") == "Failed" and (policy == "Never" or status.get("reason") == "Evicted")
