@@ -1,0 +1,115 @@
+"""Delete outdated ports on real servers, through a lab's API server that enforces the roles in ``ci/rbac.yaml``."""
+
+from __future__ import annotations
+
+from contextlib import closing, contextmanager
+
+import pytest
+import yaml
+
+pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
+
+from harness.cluster.spec import ClusterSpec
+from harness.executors.kube import _port_access, discovery
+from harness.executors.kube.executor import KubernetesExecutor, open_api
+from harness.procedures.steps import RemoveOutdatedPorts
+from harness.procedures.steps._ports import PortReport
+from harness.util.tagged_text import find_tag
+from tests.support.lab.kube_backend import CONTEXT
+from tests.support.lab.session import needs_kubectl, start_lab
+from tests.support.operations.backend_adapter import RECENT
+from tests.support.operations.pod_ports import NB, PORTS, RealPodPorts
+from tests.support.paths import ROOT
+
+
+@pytest.fixture
+def lab(real_ovsdb, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    with start_lab(tmp_path, ClusterSpec(versions=RECENT), 5.0, "ovsdb") as running:
+        yield running
+
+
+@pytest.fixture
+def ports(lab):
+    """Create four ports, of which only ``steady`` still has its pod."""
+    pod_ports = RealPodPorts(lab.cluster)
+    for number, name in enumerate(("steady", "job", "web", "vm"), 2):
+        assert pod_ports.create_pod(name, f"10.16.0.{number}")
+    with lab.cluster.guard():
+        for name in ("job", "web", "vm"):
+            lab.cluster.kube.store.delete("Pod", "default", name)
+    return pod_ports
+
+
+def create(lab, item):
+    with lab.cluster.guard():
+        lab.cluster.kube.store.create(item["kind"], item["metadata"].get("namespace", ""), item)
+
+
+def define(lab, group, kind, scope):
+    names = {"plural": f"{kind.lower()}s", "kind": kind}
+    spec = {
+        "group": group,
+        "scope": scope,
+        "names": names,
+        "versions": [{"name": "v1", "served": True, "storage": True}],
+    }
+    create(lab, {"kind": "CustomResourceDefinition", "metadata": {"name": f"{kind.lower()}s.{group}"}, "spec": spec})
+
+
+@contextmanager
+def connect(lab, omitted_role=""):
+    for item in yaml.safe_load_all((ROOT / "ci" / "rbac.yaml").read_text(encoding="utf-8")):
+        if item["metadata"]["name"] != omitted_role:
+            create(lab, item)
+    lab.server.write_kubeconfig(lab.folder / "account", token=lab.server.token_for("kube-system", "ovnswap"))
+    api, uid = open_api(lab.folder / "account", CONTEXT, lab.server.cluster_uid())
+    with closing(KubernetesExecutor(api, discovery.find(api, uid, "kube-system"))) as executor:
+        executor.acquire("ports")
+        yield executor
+
+
+def run_step(executor):
+    return find_tag(RemoveOutdatedPorts().act(executor, executor.view()).text, PortReport).as_dict()
+
+
+@needs_kubectl
+def test_step_keeps_reserved_port_and_prints_working_command_for_port_in_doubt(lab, ports, monkeypatch):
+    monkeypatch.setattr(_port_access, "PAGE_SIZE", 1)
+    define(lab, "kubeovn.io", "IP", "Cluster")
+    define(lab, "kubevirt.io", "VirtualMachine", "Namespaced")
+    for name, ip in (("other.default", "10.16.0.99"), ("web.default", "10.16.0.4")):
+        create(lab, {"kind": "IP", "metadata": {"name": name}, "spec": {"podType": "StatefulSet", "ipAddress": ip}})
+    create(lab, {"kind": "VirtualMachine", "metadata": {"name": "vm", "namespace": "default"}})
+    with connect(lab) as executor:
+        report = run_step(executor)
+        assert run_step(executor) == {**report, "deleted": []}
+    assert set(ports.read_ports()) == {"steady.default", "web.default", "vm.default"}, report
+    (in_doubt,) = report["inDoubt"]
+    result = lab.type(in_doubt["command"])
+    assert set(ports.read_ports()) == {"steady.default", "web.default"}, result
+
+
+def test_step_deletes_nothing_without_optional_role(lab, ports):
+    with connect(lab, omitted_role="ovnswap-ports") as executor:
+        assert "ovnswap-ports" in run_step(executor)["notChecked"]
+    assert len(ports.read_ports()) == 4
+
+
+def test_step_checks_port_again_if_it_changes_before_deletion(lab, ports, monkeypatch):
+    delete = KubernetesExecutor.delete_ports
+
+    def change_and_delete(*arguments):
+        monkeypatch.setattr(KubernetesExecutor, "delete_ports", delete)
+        assert ports.create_pod("web", "10.16.0.9")
+        mutation = ["external_ids", "insert", ["map", [["security_groups", "new"]]]]
+        operation = {"op": "mutate", "table": PORTS, "where": [["name", "==", "job.default"]], "mutations": [mutation]}
+        ports.transact(lab.cluster.view().leader(NB)[0], operation)
+        return delete(*arguments)
+
+    monkeypatch.setattr(KubernetesExecutor, "delete_ports", change_and_delete)
+    with connect(lab) as executor:
+        report = run_step(executor)
+    assert [port["name"] for port in report["deleted"]] == ["vm.default", "job.default"], report
+    assert not report["inDoubt"]
+    assert set(ports.read_ports()) == {"steady.default", "web.default"}
