@@ -323,6 +323,7 @@ def upgraded(release_on_last_node: str) -> Situation:
 TWO_DOWN = {"sd64b": 113 * DAY, "se9f7": 113 * DAY, "s4984": 113 * DAY, "s6e84": 113 * DAY}
 ALONE, DOWN = "unknown cluster", 'container not found ("ovn-central")'
 RECENTLY_PARTITIONED = {"sd64b": 9000, "s4984": 9000}
+OTHER_CLUSTER = "/etc/ovn/ovnnb_db.db belongs to another cluster"
 REPLACED = "/etc/ovn/ovnnb_db.db is standalone"
 FULL = "ovsdb error: /etc/ovn/ovnnb_db.db: write failed (No space left on device)"
 THREE = "172.18.0.3,172.18.0.4,172.18.0.5"
@@ -408,6 +409,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     ),
     "inconsistent-data": lambda: situation(healthy(3).tell(SB, C, storage="ovsdb error: inconsistent data")),
     "replaced-file": lambda: situation(healthy(3).tell(NB, C, storage=REPLACED)),
+    "cluster-id-mismatch": lambda: situation(healthy(3).tell(NB, C, storage=OTHER_CLUSTER)),
     "disk-full": lambda: situation(healthy(3).tell(NB, C, storage=FULL)),
     "damaged-file": lambda: situation(with_nb_down(healthy(3), C)),
     "dropped-database": lambda: (errors(healthy(3).view(), NB, "unknown cluster", C), {}),
@@ -505,6 +507,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "standalone-database": (lambda: situation(healthy(3).crash(C)), "ALIVE"),
     "unsupported-mode": (lambda: situation(healthy(3).set_env("ovn-central", "DB_CLUSTER_ADDR", "")), ""),
     "inconsistent-data": (lambda: situation(healthy(3).tell(SB, C, storage="ok")), ""),
+    "cluster-id-mismatch": (lambda: situation(healthy(3).tell(NB, C, storage=REPLACED)), "replaced-file"),
     "replaced-file": (lambda: situation(healthy(3).tell(NB, C, storage="ovsdb error: x")), "inconsistent-data"),
     "disk-full": (
         lambda: situation(healthy(3).tell(SB, C, storage="ovsdb error: inconsistent data")),

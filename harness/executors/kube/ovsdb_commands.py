@@ -18,6 +18,7 @@ from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
 from harness.cluster._copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
+from harness.cluster._file_cluster_id import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
 from harness.cluster._restore_scripts import TRANSACT
 from harness.cluster._timeouts import extend_timeout
 from harness.cluster.names import COPY_DIRECTORY
@@ -50,17 +51,20 @@ _APPCTL_SCRIPT = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 12
 # This script runs all queries for a server in one exec. A server with damaged storage reports a healthy cluster/status,
 # so the storage status is queried too. Old OVS releases reject that query with exit code 2. Any other failure leaves
 # the storage state unknown, and fails the script. The script also checks whether the file was replaced with a
-# standalone database. The server would not notice that, because it keeps using the unlinked old file until it exits.
-# If $5 is set, the last line is the size of the file.
-_STATUS_SCRIPT = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
-"$p" -T "$1" -t "$2" cluster/status "$3" || exit
-storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
-  { echo "the storage status query failed" >&2; exit 1; }
+# standalone database or with the file of another cluster. The server would not notice that, because it keeps using the
+# unlinked old file until it exits. If $5 is set, the last line is the size of the file.
+_STATUS_SCRIPT = f"""p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
+raft=$("$p" -T "$1" -t "$2" cluster/status "$3") || exit
+echo "$raft"
+{COMPARE_CLUSTER_IDS}storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
+  {{ echo "the storage status query failed" >&2; exit 1; }}
 case $storage in
-  "" | "status: ok") ! ovsdb-tool db-is-standalone "$4" 2>/dev/null || storage="status: $4 is standalone" ;;
+  "" | "status: ok")
+    ! ovsdb-tool db-is-standalone "$4" 2>/dev/null || storage="status: $4 is standalone"
+    ! has_other_cid "$4" "$raft" "$p" "$2" "$3" || storage="status: $4 {OTHER_CLUSTER}" ;;
 esac
 echo "$storage"
-[ -z "${5:-}" ] || echo "size: $({ wc -c <"$4"; } 2>/dev/null)"
+[ -z "${{5:-}}" ] || echo "size: $({{ wc -c <"$4"; }} 2>/dev/null)"
 """
 
 # This fragment creates the temporary directory $1 for a copy of the database, and removes it on exit. The directory is

@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Pod, Report
+from harness.cluster._file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
 from harness.cluster.file_check import with_file_damage
 from harness.errors import StepFailed
 from harness.executor import Executor, file_damage
@@ -20,6 +21,12 @@ from harness.procedures.steps import command_lines as lines
 def require_intact_files(executor: Executor, view: ClusterView, pod: Pod) -> None:
     """Raise :class:`StepFailed` if a running member in ``pod`` could not start from its file."""
     for report in view.reports:
+        if report.node == pod.node and has_other_cluster_id(report.status):
+            raise StepFailed(
+                f"the {report.database} file on {report.node} {OTHER_CLUSTER}",
+                why=f"restarting its pod can split {report.database}",
+                todo="run ovnswap status, fix the problems it reports, then rerun this command",
+            )
         if report.node == pod.node and (error := _check_member_file(executor, report)):
             database = report.database
             compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"

@@ -122,12 +122,27 @@ ctl=ovs-appctl
 command -v ovn-appctl >/dev/null && ctl=ovn-appctl
 lead=$1
 run() { echo "$ $lead $*"; "$@" 2>&1; }
+file_cid() {
+  key="\"cluster_id\":\"[0-9a-f-]{36}";
+  head -c 4096 "$1" | grep -aoE "$key" && return;
+  length=$(head -c 80 "$1" | sed -n "1s/^OVSDB CLUSTER \([0-9]*\) .*/\1/p");
+  [ "${length:-0}" -gt 4000 ] && tail -c "+$((length - 4000))" "$1" | head -c 4096 | grep -aoE "$key";
+} 2>/dev/null;
+has_other_cid() {
+  stored=$(file_cid "$1") || return;
+  case $2 in *"${stored##*[!0-9a-f-]}"*) return 1 ;; esac;
+  served=$("$3" -T 5 -t "$4" cluster/cid "$5" 2>/dev/null) || return;
+  case $stored in *"$served") return 1 ;; esac;
+  [ "$(file_cid "$1")" = "$stored" ];
+};
 for name in nb:OVN_Northbound sb:OVN_Southbound; do
   socket=/var/run/ovn/ovn${name%%:*}_db.ctl file=/etc/ovn/ovn${name%%:*}_db.db
   run $ctl -T 10 -t "$socket" cluster/status "${name#*:}"
   state=$(run $ctl -T 10 -t "$socket" ovsdb-server/get-db-storage-status "${name#*:}")
-  case $state in # kube-ovn-monitor may have replaced the file with a standalone copy.
-    *"status: ok") ! ovsdb-tool db-is-standalone "$file" 2>/dev/null || state="${state%ok}$file is standalone" ;;
+  case $state in # The file may have been replaced while the server was running.
+    *"status: ok")
+      ! ovsdb-tool db-is-standalone "$file" 2>/dev/null || state="${state%ok}$file is standalone"
+      ! has_other_cid "$file" "" $ctl "$socket" "${name#*:}" || state="${state%ok}$file belongs to another cluster" ;;
   esac
   echo "$state"
 done

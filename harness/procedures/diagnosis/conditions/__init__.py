@@ -45,6 +45,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(majority.detect_two_leaders, installation.detect_standalone_database, installation.detect_unsupported_mode),
     *(
         storage.detect_replaced_file,
+        storage.detect_cluster_id_mismatch,
         storage.detect_inconsistent_data,
         storage.detect_full_disk,
         storage.detect_damaged_file,

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Report, health
+from harness.cluster._file_cluster_id import has_other_cluster_id
 from harness.cluster.database_copy import is_foreign
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.file_problem import FileState
@@ -28,8 +29,8 @@ def detect_inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]
     """Report each server with a storage error. Disk errors and replaced files have separate conditions."""
     for report in view.reports:
         storage = storage_status(report)
-        if get_file_damage(report.status):
-            continue  # The server itself is healthy. See the condition file-check-failed.
+        if get_file_damage(report.status) or has_other_cluster_id(report.status):
+            continue  # The server itself is healthy. See the conditions file-check-failed and cluster-id-mismatch.
         if storage is not None and storage != "ok" and not DISK_ERROR.search(storage) and not is_replaced(storage):
             database, name = report.database, report.node
             host = report_host(view, report)
@@ -86,6 +87,28 @@ def detect_replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
             (f"{database} status of {name}: status: {storage}",),
             (report_host(view, report),),
             (database.value,),
+        )
+
+
+@condition("cluster-id-mismatch")
+def detect_cluster_id_mismatch(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report each server whose file belongs to another cluster. The advice changes no server's membership or data."""
+    for report in view.reports:
+        if report.status is None or not has_other_cluster_id(report.status):
+            continue
+        database, name, directory = report.database, report.node, kubectl.DIRECTORY_IN_POD
+        keep = f"ln {directory}/{database.file} {directory}/other-cluster-{database}-{report.status.log_end}.db"
+        compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
+        yield Observation(
+            f"the {database} file on {name} and its running server have different cluster IDs",
+            f"the server does not serve the data in this file, and a restart of its pod can split {database}",
+            "do not restart that pod; keep the file under a second name, then make the server rewrite its file. "
+            "If the server refuses to store a duplicate snapshot, create a pod and repeat the last command",
+            (kubectl.in_pod(view, name, keep), kubectl.in_pod(view, name, compact)),
+            (f"{database} status of {name}: status: {storage_status(report)}",),
+            (report_host(view, report),),
+            (database.value,),
+            forbids_all=True,
         )
 
 
