@@ -31,7 +31,6 @@ from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import Database, health
 from harness.cluster._restore_scripts import STAGE, TRANSACT
 from harness.cluster.backup_file import as_standalone
-from harness.executors.kube.node_directory import BOOTSTRAP_SCRIPT
 from harness.executors.ovsdb.jsonrpc import Refused, connect_unix
 
 NB = Database.NB
@@ -62,9 +61,6 @@ def intercept_restore_scripts(cluster: LargeCluster):
         return shell
 
     async def run(containers, shell, argv, streams):
-        if argv[2:3] == [BOOTSTRAP_SCRIPT]:  # Kube-OVN's patched ovsdb-tool has this timer by default.
-            with_timer = f'--election-timer={ELECTION_TIMER_MS} create-cluster "$new"'
-            argv = [*argv[:2], BOOTSTRAP_SCRIPT.replace('create-cluster "$new"', with_timer), *argv[3:]]
         if argv[2:3] not in ([STAGE], [TRANSACT]):
             return await run_other(containers, shell, argv, streams)
         node = nodes[id(shell)]

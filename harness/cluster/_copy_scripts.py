@@ -93,6 +93,18 @@ CONVERT = r"""convert() {
 It needs :data:`LOAD`. NEW must be in a scratch directory, because temporary files remain next to it.
 """
 
+TIMER_OPTION = r"""timer_option() {
+  ovsdb-tool --help | grep -q election-timer || return 0;
+  LC_ALL=C grep -aoE "[{,]\"(prev_)?election_timer\":[1-9][0-9]*" "$1" |
+    tail -n 1 | sed "s/.*:/--election-timer=/";
+};
+"""
+"""Defines ``timer_option FILE``, which prints the option that gives a new cluster the election timer of FILE.
+
+It prints nothing if FILE has the default timer, or if OVS is older than 2.16 and lacks the option. Kube-OVN's
+start script never sets the timer. Its default of 5 s is compiled into the server.
+"""
+
 MAX_SMALL_FILE_KIB = 2 * 1024
 """The largest file whose database may be copied from any server.
 

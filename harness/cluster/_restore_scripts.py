@@ -5,7 +5,7 @@ Both read their data from standard input. An exec cannot signal the end of its i
 
 from __future__ import annotations
 
-from harness.cluster._copy_scripts import CONVERSION_DIRECTORY, FREE_MEMORY
+from harness.cluster._copy_scripts import CONVERSION_DIRECTORY, FREE_MEMORY, TIMER_OPTION
 
 MAX_ARGUMENT_BYTES = 128 * 1024 - 1
 """The longest argument that Linux passes to a program (MAX_ARG_STRLEN, without the terminating null byte)."""
@@ -62,7 +62,7 @@ ovsdb-client accepts a transaction only as an argument, so a longer one is sent 
 Python (dist/images/Dockerfile.base). A truncated transaction is invalid JSON, so the server never applies a part of it.
 """
 
-STAGE = rf"""cd "$1" || exit;
+STAGE = rf"""{TIMER_OPTION}cd "$1" || exit;
 d={CONVERSION_DIRECTORY};
 chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d || exit;
 trap "rm -rf $d" EXIT; trap "exit 1" HUP INT TERM;
@@ -73,12 +73,13 @@ fi;
 head -c "$4" >$d/backup || exit;
 [ "$(wc -c <$d/backup)" -eq "$4" ] || {{ echo "the backup arrived truncated" >&2; exit 1; }};
 if [ ! -e "$2" ] && [ -e "$3" ]; then exit 0; fi;
-ovsdb-tool create-cluster $d/new $d/backup "$(ovsdb-tool db-local-address "$2")" &&
+address=$(ovsdb-tool db-local-address "$2") &&
+  ovsdb-tool $(timer_option "$2") create-cluster $d/new $d/backup "$address" &&
   chown "$(stat -c %u:%g "$2")" $d/new && mv -f $d/new "$3"
 """
 """A script that stores a backup of ``$4`` bytes as the clustered file ``$3`` in the directory ``$1``.
 
-The new file gets the Raft address and the owner of the member's file ``$2``, which is not changed. If an interrupted
-bootstrap has already renamed that file, the ``$3`` of the earlier attempt is kept. The text follows the rules of
+The new file gets the Raft address, election timer and owner of the member's file ``$2``, which is not changed. If an
+interrupted run has already renamed that file, the ``$3`` of the earlier attempt is kept. The text follows the rules of
 :mod:`harness.cluster._copy_scripts`, because exported plans contain it.
 """

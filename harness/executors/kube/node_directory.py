@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
-from harness.cluster._copy_scripts import CHECK_CONVERSION
+from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION
 from harness.cluster._restore_scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
@@ -73,17 +73,18 @@ done
 sync -f . 2>/dev/null || sync
 """
 # This script creates a new single-server cluster from the data in an old database file. It keeps the old file under a
-# second name, and only then moves the new file into place.
-# Before that, it briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster
+# second name, and only then moves the new file into place. The name must exist throughout, because a pod that
+# starts on the first node without a file bootstraps an empty cluster.
+# The script briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster
 # fails, and Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join
 # the lost members.
 BOOTSTRAP_SCRIPT = f"""set -- "$1" "$6" "$2" "$3" "$4" "$5" "$7"
-{CHECK_CONVERSION}set -e
+{TIMER_OPTION}{CHECK_CONVERSION}set -e
 old=$2 file=$3 header=$4 kept=$5 stamp=$6 new=$d/new
 cluster=$(ovsdb-tool db-cid "$old")
 kept="$kept${{cluster%%-*}}-"
 local=$(ovsdb-tool db-local-address "$old")
-ovsdb-tool create-cluster "$new" "$d/db" "${{local%%:*}}:[$7]:${{local##*:}}"
+ovsdb-tool $(timer_option "$old") create-cluster "$new" "$d/db" "${{local%%:*}}:[$7]:${{local##*:}}"
 at=$(mktemp -d)
 ovsdb-server --detach --no-chdir -vconsole:off -vsyslog:off --pidfile="$at/pid" --unixctl="$at/ctl" "$new"
 for _ in 1 2 3 4 5 6 7 8 9 10; do ovsdb-tool check-cluster "$new" 2>/dev/null && break || sleep 1; done
@@ -91,7 +92,7 @@ ovs-appctl -T 10 -t "$at/ctl" exit
 ovsdb-tool check-cluster "$new"
 chown "$(stat -c %u:%g "$old")" "$new"
 ln "$old" "$file$kept$stamp"
-[ "$old" = "$file" ] || [ ! -e "$file" ] || mv "$file" "$file.aside-$stamp"
+[ "$old" = "$file" ] || [ ! -e "$file" ] || ln "$file" "$file.aside-$stamp"
 mv -f "$new" "$file"
 [ ! -e "$header" ] || mv "$header" "$header.aside-$stamp"
 sync -f . 2>/dev/null || sync

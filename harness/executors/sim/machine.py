@@ -114,7 +114,7 @@ class SimulatedMachine(BaseMachine):
         text = f"{self.name}/{what}/{self._ids}/{self.world.clock.now}"
         return self.apply_id_prefix(what, str(uuid.uuid5(uuid.NAMESPACE_OID, text)))
 
-    def create(self, database: Database, data: tuple[str, ...] = ()) -> str:
+    def create(self, database: Database, data: tuple[str, ...] = (), election_timer_ms: int | None = None) -> str:
         """Simulate ``ovsdb-tool create-cluster``. Return the error message, or "" on success."""
         if self.full:
             return self._fail_disk_full(database)
@@ -125,7 +125,7 @@ class SimulatedMachine(BaseMachine):
                 self.raft_address(database),
                 self.new_id(f"{database} server"),
                 self.new_id(f"{database} cluster"),
-                election_timer_ms=self.world.election_timer_ms,
+                election_timer_ms=election_timer_ms or self.world.election_timer_ms,
                 data=data,
                 birth_us=self.world.clock.now,
             ),
@@ -281,7 +281,8 @@ class SimulatedMachine(BaseMachine):
         if disk is not self.disks.get(database):
             self.set_aside((database.file,))
         self.renamed_files[name] = disk
-        self.create(database, database_files.rows([disk]))
+        timers = [entry.timer for entry in disk.log().values() if entry.timer]
+        self.create(database, database_files.rows([disk]), timers[-1] if timers else disk.header.timer)
         self.set_aside((database.header,))
         return Reply(0, name)
 

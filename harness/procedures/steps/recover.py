@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
-from harness.cluster._copy_scripts import CHECK_CONVERSION, as_one_line
+from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
@@ -189,13 +189,14 @@ class FoundCluster(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         file = self.database.file
         address = '$(ovsdb-tool db-local-address "$2" | sed "s/:.*:/:[$3]:/")'
-        create = f'ovsdb-tool create-cluster $d/new $d/db "{address}"'
+        create = f'{TIMER_OPTION}ovsdb-tool $(timer_option "$2") create-cluster $d/new $d/db "{address}"'
         serve = "ovsdb-server --detach --no-chdir --pidfile=$PWD/pid --unixctl=$PWD/ctl $d/new"
         check = "sleep 3 && ovs-appctl -t $PWD/ctl exit && ovsdb-tool check-cluster $d/new"
         cluster = f'$(ovsdb-tool db-cid "$2" | cut -c-{ID_DIGITS})'
         keep_copy = f'ln "$2" {file}{LAST_COPY}{cluster}-$(date +%s)'
-        others = f"{self.database.header} {file}" if self.source else self.database.header
-        set_aside = f"for f in {others}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
+        if self.source:  # Link instead of renaming, because a node without a file can bootstrap an empty cluster.
+            keep_copy += f" && {{ [ ! -e {file} ] || ln {file} {file}.aside-$(date +%s); }}"
+        set_aside = f"for f in {self.database.header}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
         install = " && ".join((create, serve, check, keep_copy, set_aside, f"mv $d/new {file}"))
         return (_convert_on_node(view, self.node, self.directory, install, self.source or file, self.address),)
 

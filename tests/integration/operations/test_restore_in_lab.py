@@ -6,9 +6,11 @@ import os
 
 import pytest
 
+from harness import run
 from harness.cluster import Database
 from harness.cluster.backup_file import MAX_BACKUP_BYTES, as_standalone, read_backup
 from harness.errors import BadInput, ExitCode
+from harness.procedures.restore import restore
 from tests.support.operations.backend_adapter import connect_kube_executor
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
@@ -73,3 +75,18 @@ def test_read_backup_rejects_named_pipe(tmp_path):
     os.mkfifo(tmp_path / "pipe")
     with pytest.raises(BadInput):
         read_backup(tmp_path / "pipe")
+
+
+@pytest.mark.parametrize("backend", ["kube", "sim"])
+def test_offline_restore_keeps_election_timer(operators, tmp_path, monkeypatch, backend):
+    lab, backup = operators.lab, take_backup(operators, tmp_path, monkeypatch, Database.NB)
+    node, before = lab.view().leader(Database.NB)
+    lab.set_election_timer(Database.NB, node, 8000)
+    lab.sleep(3)
+    if backend == "kube":
+        operators.killed_at("bootstrap nb", "apply", "restore", backup, "--offline", "--yes")
+        assert operators.type("resume", "--yes").exit_code == ExitCode.OK
+    else:
+        run(lab, restore(lab.view(), backup, offline=True))
+    assert lab.view().leader(Database.NB)[1].cluster_id != before.cluster_id
+    assert [lab.view().leader(database)[1].election_timer for database in Database] == [8000, 5000]

@@ -391,6 +391,9 @@ class OvnTools:
     # -- ovsdb-tool -------------------------------------------------------------------------------------------------
 
     async def _run_ovsdb_tool(self, call: ProgramCall) -> int:
+        if call.words == ["--help"]:
+            commands = ("[--election-timer=ms] create-cluster", "cluster-to-standalone", "check-cluster")
+            return call.write_lines(["The lab supports these commands:", *commands, *_READ_ONLY_TOOL_COMMANDS])
         _, args = split_options(call.words)
         verb, rest = (args or [""])[0], args[1:]
         try:
@@ -433,10 +436,16 @@ class OvnTools:
             raise Unknown("ovsdb-tool create-cluster: the lab supports only a standalone database as the source")
         if not re.fullmatch(r"(tcp|ssl):.+:\d+", address):
             return call.fail(f'ovsdb error: {address}: expected "tcp" or "ssl" address')
+        option = split_options(call.words)[0].get("election-timer")
+        if option is not None and not (option.isdecimal() and 100 <= int(option) <= 600_000):
+            return call.fail("ovsdb error: election timer must be between 100 and 600000, in msec.")
+        timer = int(option) if option else None
         name, data = source.header.name, source.header.data
         sid, cid = self._machine.new_id(f"{path} server"), self._machine.new_id(f"{path} cluster")
         now = self._machine.world.clock.now
-        _create_file(call, path, Disk.create_cluster(name, address, sid, cid, data=data, birth_us=now))
+        _create_file(
+            call, path, Disk.create_cluster(name, address, sid, cid, election_timer_ms=timer, data=data, birth_us=now)
+        )
         return 0
 
     def _load_disk(self, call: ProgramCall, path: str) -> Disk:
