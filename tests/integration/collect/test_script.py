@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.cluster._file_cluster_id import COMPARE_CLUSTER_IDS
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import error_message, ovnswap
@@ -152,3 +153,18 @@ def test_script_reports_damaged_file_of_running_server(
     assert [(item["id"], len(item["hosts"]), item["databases"]) for item in findings[:1]] == [
         ("file-check-failed", 1, ["sb"])
     ]
+
+
+@pytest.mark.parametrize("options", [(), ("--redact",)])
+def test_script_reports_only_file_with_other_cluster_id(options, lab, kubectl):
+    own, other = "1" * 36, "2" * 36
+    appctl, head = kubectl.path / "inside" / "ovn-appctl", kubectl.path / "inside" / "head"
+    appctl.write_text(appctl.read_text().replace("case $5 in", f"case $5 in cluster/cid) exec echo {own} ;;"))
+    head.write_text(head.with_name("tail").read_text().replace("/var/log", "/etc").replace("tail", "head"))
+    head.chmod(0o755)
+    for pod, cluster_id in zip(lab.view().pods_of("ovn-central"), (own, other, own), strict=True):
+        (kubectl.path / pod.name / "ovnsb_db.db").write_text(f'{{"cluster_id":"{cluster_id}"}}')
+    findings = json.loads(ovnswap("status", "-o", "json", stdin=kubectl.collect(*options).stdout).stdout)["findings"]
+    blocking = [(item["id"], item["databases"]) for item in findings if item["verdict"] == "refused"]
+    assert blocking == [("cluster-id-mismatch", ["sb"])]
+    assert COMPARE_CLUSTER_IDS in (kubectl.path / "collect.sh").read_text()

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
+from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec, Versions
+from harness.errors import StepFailed
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps.file_guard import require_intact_files
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import violated_invariants
+from tests.support.diagnosis_cases import OTHER_CLUSTER
 from tests.support.messages import mentions
+from tests.support.views import A, C, healthy
 
 FIRST, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 GAP_ON_FIRST_MEMBER = Case(
@@ -50,3 +57,11 @@ def test_damaged_file_on_old_node_does_not_stop_removal(monkeypatch: pytest.Monk
     monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda _self, _db, node: "syntax error" * (node == THIRD))
     run = single_run.run(Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec()))
     assert (run.verdict, run.ends) == (Verdict.DONE, ("done",)), run.reasons
+
+
+def test_guard_refuses_only_pod_whose_file_has_other_cluster_id() -> None:
+    view = healthy(3).tell(Database.NB, C, storage=OTHER_CLUSTER).view()
+    executor = SimpleNamespace(file_damage=lambda *_: "")
+    require_intact_files(executor, view, view.central_pod(A))
+    with pytest.raises(StepFailed, match=C):
+        require_intact_files(executor, view, view.central_pod(C))
