@@ -29,11 +29,13 @@ class PolledQuorum:
         reports: Sequence[Report],
         in_contact: Collection[str],
         unknown: Collection[str],
+        *,
+        until: float = 0.0,
     ) -> None:
         """Record the quorum at the time ``at``, unless it depends on a server whose state is unknown.
 
         ``in_contact`` and ``unknown`` have the hosts of the servers without a report. Those ``in_contact`` are known to
-        be running, because a peer receives their messages.
+        be running, because a peer receives their messages. ``until`` is the time at which the last report arrived.
         """
         sample = sample_from_reports(at, database, reports, self._observed.get(database))
         if sample is None:
@@ -42,7 +44,7 @@ class PolledQuorum:
         best_margin = sample.with_running(unknown).margin
         if best_margin < 0 or best_margin == sample.margin:
             self._mark_gaps(at)
-            self._observed[database] = sample
+            self._observed[database] = sample._replace(at=max(at, until))
             self._log.add(sample)
 
     def open_reader(self) -> QuorumReader:

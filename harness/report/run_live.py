@@ -6,6 +6,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Protocol
 
@@ -15,6 +16,7 @@ from rich.text import Text
 
 from harness.procedures.plan import Plan
 from harness.rehearsal.durations import format_clock, format_minutes
+from harness.report._heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
 from harness.util.quoting import clean
@@ -48,12 +50,32 @@ def _indented_log(progress: Progress) -> str:
 
 
 class PlainReporter(Reporter):
-    """A reporter that prints one line per event."""
+    """A reporter that prints one line per event, and repeats the current step while there are no events."""
 
     def __init__(self, say: Callable[[str], None]) -> None:
         self._print = say
+        self._unfinished: Progress | None = None
+        """The latest event of the current step. It is None between steps, when a prompt may be on the screen."""
+        self._heartbeat = Heartbeat(self._repeat_step)
+
+    def __enter__(self) -> PlainReporter:
+        self._heartbeat.__enter__()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._heartbeat.__exit__()
 
     def __call__(self, progress: Progress) -> None:
+        if progress.kind not in ("restarted", "note"):
+            self._heartbeat.reset()
+            self._unfinished = progress if progress.kind in ("started", "waiting") else None
+        self._print_event(progress)
+
+    def _repeat_step(self, seconds: float) -> None:
+        if (progress := self._unfinished) is not None:
+            self._print_event(replace(progress, kind="waiting", at=progress.at + seconds))
+
+    def _print_event(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only:
             return  # A read-only step cannot cause harm, so reporting its outcome is enough.
         if progress.kind in ("restarted", "note"):

@@ -25,6 +25,7 @@ from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.operations._node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
 from harness.procedures import _stop_checks as stop_checks
 from harness.procedures._node_stop import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
+from harness.report._heartbeat import Heartbeat
 from harness.report._stop_verdict import format_stop_verdict
 from harness.util._durations import parse_seconds
 
@@ -191,7 +192,10 @@ def _check_cluster(source: ClusterSource, request: StopRequest) -> _Answer:
 
 
 def _prepare_cluster(source: ClusterSource, request: StopRequest, hold_seconds: int) -> _Answer:
-    with cluster.open_cluster(source.options, modifies_cluster=True) as executor:
+    def report_wait(seconds: float) -> None:
+        print_message(f"[{seconds:6.1f} s] waiting for the checks of the members and for the leadership transfers")
+
+    with cluster.open_cluster(source.options, modifies_cluster=True) as executor, Heartbeat(report_wait):
         return _Answer(prepare_cluster_stop(executor, request, hold_seconds))
 
 

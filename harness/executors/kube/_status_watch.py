@@ -25,6 +25,9 @@ from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, 
 ROUND_SECONDS = 2.0
 """The time for which a round waits for the other servers after its first response."""
 
+_MAX_REPORT_DISTANCE = 2 * ROUND_SECONDS
+"""How far a report from another round may be from a round that lacks the server's state, in seconds."""
+
 CHECK_INTERVAL = 0.1
 """The interval at which a round checks for its first response, in seconds."""
 
@@ -50,9 +53,10 @@ class Response(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Round:
-    """The reports of the servers whose state was determined at the time ``at``: either running or stopped."""
+    """The reports of the servers whose state was determined from ``at`` to ``until``: either running or stopped."""
 
     at: float
+    until: float
     reports: Mapping[Server, Report]
 
     def statuses(self, database: Database) -> list[MemberStatus]:
@@ -83,7 +87,8 @@ class StatusWatch:
         while True:
             at, received = self._collect(running)
             responses = received | responses
-            rounds.append(_Round(at, _to_reports(received)))
+            reports = _to_reports(received)
+            rounds.append(_Round(at, max((received[server].at for server in reports), default=at), reports))
             unresponsive = _find_unresponsive_nodes(
                 [server for server in queries if server not in responses], responses
             )
@@ -132,6 +137,7 @@ class StatusWatch:
                 stopped_since[server] = last.at - contact.seconds
         for current, database in product(rounds, DATABASES):
             in_contact, unknown = set(), set()
+            reports = [report for report in current.reports.values() if report.database is database]
             for server in servers:
                 if server.database is not database or server in current.reports:
                     continue
@@ -139,10 +145,24 @@ class StatusWatch:
                     continue
                 if current.contact(server).is_recent:
                     in_contact.add(server.host)
+                elif (report := _find_nearby_report(server, current, rounds)) is not None:
+                    reports.append(report)
                 else:
                     unknown.add(server.host)
-            reports = [report for report in current.reports.values() if report.database is database]
-            self.quorum.observe(current.at, database, reports, in_contact, unknown)
+            self.quorum.observe(current.at, database, reports, in_contact, unknown, until=current.until)
+
+
+def _find_nearby_report(server: Server, current: _Round, rounds: Sequence[_Round]) -> Report | None:
+    """Return the server's report from a round close to ``current``, unless its peers have lost contact with it.
+
+    Slow execs spread the responses of one poll over several rounds, so that no single round shows the quorum.
+    """
+    if current.contact(server).is_lost:
+        return None
+    for other in reversed(rounds):
+        if server in other.reports and abs(other.at - current.at) <= _MAX_REPORT_DISTANCE:
+            return other.reports[server]
+    return None
 
 
 def _to_reports(responses: Mapping[Server, Response]) -> dict[Server, Report]:

@@ -210,3 +210,12 @@ def test_kind_executor_observes_quorum_while_sleeping(real, session):
     session.view()
     assert real.now() - started == pytest.approx(31.0)
     assert get_margin(session).seconds_unobserved == 0
+
+
+@pytest.mark.parametrize(("delays", "is_observed"), [((6.0, 3.5, 6.0), True), ((20.0, 3.5, 20.0), False)])
+def test_responses_in_different_rounds_count_only_if_they_are_close(real, session, recorder, delays, is_observed):
+    real.api.takes.update(zip((A, B, C), delays, strict=True))
+    for _ in range(5):
+        real.sleep(POLL_INTERVAL)
+        session.view()
+    assert any(recorder.unobserved_periods(real.now()).values()) != is_observed
