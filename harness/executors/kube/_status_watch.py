@@ -85,7 +85,7 @@ class StatusWatch:
         node_checks: dict[str, ExecJob] = {}
         rounds: list[_Round] = []
         while True:
-            at, received = self._collect(running)
+            at, received = self._collect(running, [server for server in queries if server not in responses])
             responses = received | responses
             reports = _to_reports(received)
             rounds.append(_Round(at, max((received[server].at for server in reports), default=at), reports))
@@ -109,16 +109,22 @@ class StatusWatch:
         self._record(list(queries), rounds)
         return responses
 
-    def _collect(self, running: Mapping[Server, ExecJob]) -> tuple[float, dict[Server, Response]]:
-        """Wait for one round. Return the time of its first response, and all of its responses."""
+    def _collect(
+        self, running: Mapping[Server, ExecJob], pending: Sequence[Server]
+    ) -> tuple[float, dict[Server, Response]]:
+        """Wait for one round. Return the time of its first response, and all of its responses.
+
+        Once every ``pending`` server has sent its status, the round does not wait for the repeated queries.
+        """
         jobs = list(running.values())
         while jobs and not any(job.wait(0.0) for job in jobs):
             jobs[0].wait(CHECK_INTERVAL)
         at = received_at = self._now()
-        received = {}
+        received: dict[Server, Response] = {}
         for server, job in running.items():
             was_finished = job.wait(0.0)
-            if was_finished or job.wait(max(0.0, at + ROUND_SECONDS - self._now())):
+            is_complete = all(other in received and received[other].result.ok for other in pending)
+            if was_finished or (not is_complete and job.wait(max(0.0, at + ROUND_SECONDS - self._now()))):
                 result = job.result()
                 if not was_finished and not result.is_outcome_unknown:
                     received_at = self._now()

@@ -81,8 +81,8 @@ def test_mismatch_blocks_work_and_advice_prevents_split(tmp_path, is_leader):
         machine = lab.machines.require_machine(node)
         other_id = create_file(machine.databases / "new", machine.raft_address(NB))
         (machine.databases / "new").replace(machine.database_path(NB))
-        for result in (run("status"), run("verify"), run("check", "stop", node)):
-            assert result.exit_code != ExitCode.OK
+        for result in (run("status", "--exit-code"), run("verify"), run("check", "stop", node)):
+            assert result.exit_code != ExitCode.OK, result.output
             assert FINDING in result.output
         (finding,) = find_mismatches()
         for line in finding["commands"]:

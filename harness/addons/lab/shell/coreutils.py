@@ -19,6 +19,7 @@ from copy import copy
 from dataclasses import replace
 from datetime import datetime
 from fnmatch import fnmatchcase
+from functools import partial
 from itertools import groupby, takewhile
 from typing import Any
 
@@ -29,7 +30,7 @@ from harness.addons.lab.shell._awk.runtime import AwkState
 from harness.addons.lab.shell._grep import compile_grep_patterns, run_grep
 from harness.addons.lab.shell._sed import StreamEditor, parse_sed_script
 from harness.addons.lab.shell.expressions import apply_printf, to_number, translate_posix_regex, unescape
-from harness.addons.lab.shell.filesystem import NoFile, as_bytes
+from harness.addons.lab.shell.filesystem import NoFile, as_bytes, as_prefix
 from harness.addons.lab.shell.interpreter import (
     Ended,
     Input,
@@ -285,12 +286,16 @@ async def tar(call: ProgramCall) -> int:
 # -- text -------------------------------------------------------------------------------------------------------------
 
 
-async def _read_input(call: ProgramCall, paths: list[str]) -> bytes:
-    """Read and concatenate the files, or read standard input. Raise NoFile with the name of an unreadable file."""
+async def _read_input(call: ProgramCall, paths: list[str], limit: int = 0) -> bytes:
+    """Read and concatenate the files, or read standard input. Raise NoFile with the name of an unreadable file.
+
+    If ``limit`` is positive, the bytes after that position may be missing.
+    """
+    serialize = partial(as_prefix, count=limit) if limit > 0 else as_bytes
     content = b""
     for path in paths or ["-"]:
         try:
-            content += as_bytes(call.shell.files.read(path)) if path != "-" else await call.streams.read()
+            content += serialize(call.shell.files.read(path)) if path != "-" else await call.streams.read()
         except NoFile as problem:
             raise NoFile(f"{path}: {problem}") from None
     return content
@@ -424,8 +429,11 @@ async def head(call: ProgramCall) -> int:
     options, paths = split_options([re.sub(r"^-(\d+)$", r"-n\1", word) for word in call.words], "nc", "q")
     amount, is_head = options.get("c") or options.get("n") or "10", call.name == "head"
     count = int(amount)
-    piped = is_head and "c" in options and not paths
-    content = (await call.streams.read(count) if count else b"") if piped else await _read_input(call, paths)
+    is_prefix = is_head and "c" in options
+    if is_prefix and not paths:
+        content = await call.streams.read(count) if count else b""
+    else:
+        content = await _read_input(call, paths, count if is_prefix else 0)
     part = slice(count) if is_head else slice(count - 1 if amount[0] == "+" else -abs(count) or len(content), None)
     call.streams.out(output := content[part] if "c" in options else b"".join(content.splitlines(keepends=True)[part]))
     if is_head and output != content:

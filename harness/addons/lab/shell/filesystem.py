@@ -69,6 +69,20 @@ def as_bytes(content: FileContent) -> bytes:
     return "\n".join(content).encode() + b"\n"
 
 
+def as_prefix(content: FileContent, count: int) -> bytes:
+    """Return more than ``count`` bytes from the start of a file, or all of it.
+
+    Every status query reads the start of a database file, so its cost must not grow with the Raft log.
+    """
+    records = 32
+    while isinstance(content, Disk) and records < len(content.records):
+        prefix = as_bytes(Disk(content.header, content.records[:records]))
+        if len(prefix) > count:
+            return prefix
+        records *= 2
+    return as_bytes(content)
+
+
 class FileTree:
     """An in-memory file tree, keyed by absolute path."""
 
