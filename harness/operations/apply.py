@@ -144,8 +144,9 @@ class LockedCluster:
         skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
         has_started = bool(timeout or until or back) or self.has_unfinished_run(request)
         request = with_comparison(request, executor)
-        view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
-        self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
+        with executor.directories.share_pods():
+            view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
+            self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
         journal.control = control
         if should_stop is not None:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
@@ -278,6 +279,8 @@ def lock_cluster(
     ):
         notify(f"on: {connection.describe_cluster(executor)}")
         lock = acquire_lock(executor, settings.run_id, notify, outwait_holder=outwait_holder)
+        if not settings.dry_run:
+            executor.directories.delete_abandoned_pods()
         yield LockedCluster(executor, lock, journal, settings, callbacks, pods)
     notify(f"journal: {path}")
 

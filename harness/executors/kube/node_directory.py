@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION
@@ -44,6 +44,9 @@ longest command timeout.
 
 RESERVED_LIFETIME = 4 * 3600
 """The lifetime of a helper pod that is reserved for a whole recovery, which converts and reads several databases."""
+
+_LOCK_LABEL = "ovnswap/holds-lock"
+"""The label of the helper pods that a run created while it held the cluster's lock."""
 
 DATA_PLANE_APPS = ("ovs", "ovs-dpdk")
 """The ``app`` labels of the ovs-ovn pods, in which ovnswap never runs ovsdb-tool.
@@ -115,6 +118,9 @@ class NodeDirectories:
         self._checksums: dict[tuple[str, str], str] = {}
         """The checksum with which each file last passed its check, by node and file name."""
         self._reserved: dict[str, ContainerRef] = {}
+        self._shared: dict[str, ExitStack] | None = None
+        """The cleanup of each pod that :meth:`share_pods` keeps running, by node. It is None outside that block."""
+        self._holds_lock = False
 
     def list_files(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
         """Return the sorted file names, or None if listing failed. ``pods`` are the pods of Kube-OVN's namespace."""
@@ -280,18 +286,66 @@ class NodeDirectories:
         """Submit the helper pod for ``node`` with ``dryRun=All``. Raise :class:`StepFailed` if it is rejected."""
         self._create_helper_pod(node, POD_LIFETIME, dry_run="All")
 
+    def delete_abandoned_pods(self) -> None:
+        """Delete the helper pods of the lock's earlier holders, because they block ``kubectl drain``.
+
+        Call this right after acquiring the lock. Later pods get a label by which the next holder recognizes them. The
+        pods of a command without the lock are kept. Release 0.4.0 set no label, but reserved pods only under the lock.
+        """
+        namespace = self._installation.namespace
+        pods = self._api.read("core", "list_namespaced_pod", namespace, label_selector="app=ovnswap-files")["items"]
+        for pod in pods:
+            name = pod["metadata"]["name"]
+            if (
+                _LOCK_LABEL in pod["metadata"]["labels"]
+                or pod["spec"].get("activeDeadlineSeconds") == RESERVED_LIFETIME
+            ):
+                self._api.notify(f"deleting the helper pod {name} of an earlier run")
+                self._delete_helper_pod(name)
+        self._holds_lock = True
+
+    @contextmanager
+    def share_pods(self) -> Iterator[None]:
+        """Keep each helper pod that starts in the block until the block ends, or :meth:`reserve_pod` takes it over.
+
+        While ovn-central is stopped, planning reads every node several times. Each new pod would prolong the outage.
+        """
+        shared: dict[str, ExitStack] = {}
+        self._shared = shared
+        try:
+            yield
+        finally:
+            self._shared = None
+            for cleanup in shared.values():
+                cleanup.close()
+
     @contextmanager
     def reserve_pod(self, node: str) -> Iterator[ExecResult]:
         """Keep a helper pod running on ``node`` for all commands in the block, and yield the result of a trial exec.
 
         Raises :class:`StepFailed` if the pod does not start.
         """
-        with self._helper_pod(node, RESERVED_LIFETIME) as container:
-            self._reserved[node] = container
-            try:
-                yield self._exec(container, ["true"], COMMAND_TIMEOUT)
-            finally:
-                del self._reserved[node]
+        with (self._shared or {}).pop(node, ExitStack()) as cleanup:
+            if self._find_reserved_pod(node) is None:
+                cleanup.enter_context(self._start_reserved_pod(node))
+            yield self._exec(self._reserved[node], ["true"], COMMAND_TIMEOUT)
+
+    def _start_reserved_pod(self, node: str) -> ExitStack:
+        """Start the pod for all further commands on ``node``, and return the stack that deletes it."""
+        self._api.notify(f"starting a helper pod on {node} to access its database files")
+        cleanup = ExitStack()
+        self._reserved[node] = cleanup.enter_context(self._helper_pod(node, RESERVED_LIFETIME))
+        cleanup.callback(self._reserved.pop, node, None)
+        return cleanup
+
+    def _find_reserved_pod(self, node: str) -> ContainerRef | None:
+        """Return the node's reserved pod if it is still running."""
+        if (reserved := self._reserved.get(node)) is None:
+            return None
+        item = self._api.find("core", "read_namespaced_pod", reserved.pod, reserved.namespace)
+        if item is None or not is_container_running(item, "files") or item["metadata"].get("deletionTimestamp"):
+            return None
+        return reserved
 
     def _run_in_new_pod(
         self, node: str, script: str, arguments: Sequence[str], timeout: float, stdin: bytes = b""
@@ -299,14 +353,10 @@ class NodeDirectories:
         """Run ``script`` in the helper pod that :meth:`reserve_pod` keeps on the node, or else in a temporary one."""
         directory = self._installation.directory.rpartition("/")[2]
         command = ["sh", "-c", script, "sh", f"/node/{directory}", *arguments]
-        if (reserved := self._reserved.get(node)) is not None:
-            item = self._api.find("core", "read_namespaced_pod", reserved.pod, reserved.namespace)
-            if (
-                item is not None
-                and is_container_running(item, "files")
-                and not item["metadata"].get("deletionTimestamp")
-            ):
-                return self._exec(reserved, command, timeout, stdin)
+        if self._shared is not None and node not in self._reserved:
+            self._shared[node] = self._start_reserved_pod(node)
+        if (reserved := self._find_reserved_pod(node)) is not None:
+            return self._exec(reserved, command, timeout, stdin)
         with self._helper_pod(node, POD_LIFETIME) as container:
             return self._exec(container, command, timeout, stdin)
 
@@ -325,14 +375,18 @@ class NodeDirectories:
             self._wait_until_running(name, node)
             yield ContainerRef(namespace, name, "files")
         finally:
-            for _ in range(3):  # A failure is ignored, because the pod ends by itself.
-                try:
-                    self._api.request("core", "delete_namespaced_pod", name, namespace, grace_period_seconds=0)
+            self._delete_helper_pod(name)
+
+    def _delete_helper_pod(self, name: str) -> None:
+        namespace = self._installation.namespace
+        for _ in range(3):  # A failure is ignored, because the pod ends by itself.
+            try:
+                self._api.request("core", "delete_namespaced_pod", name, namespace, grace_period_seconds=0)
+                break
+            except ApiRequestError as failure:
+                if not failure.is_transient:
                     break
-                except ApiRequestError as failure:
-                    if not failure.is_transient:
-                        break
-                    time.sleep(RETRY_DELAY)
+                time.sleep(RETRY_DELAY)
 
     def _create_helper_pod(self, node: str, lifetime: int, **options: str) -> str:
         """Create a helper pod, retrying transient errors, and return its name."""
@@ -343,6 +397,8 @@ class NodeDirectories:
         template = central["spec"]["template"]["spec"] if central is not None else {}
         parent = self._installation.directory.rpartition("/")[0] or "/"
         body = pod_body(name, self._installation, template, node, parent, lifetime)
+        if self._holds_lock:
+            body["metadata"]["labels"][_LOCK_LABEL] = "true"
         options["field_manager"] = FIELD_MANAGER
         deadline, may_exist = time.monotonic() + self._api.retry_timeout, False
         while True:

@@ -68,11 +68,11 @@ echo "$storage"
 """
 
 # This fragment creates the temporary directory $1 for a copy of the database, and removes it on exit. The directory is
-# next to the database (see PRINT_BACKUP in _copy_scripts). The copy takes $size KiB, and the same amount
-# must remain free. The space check is skipped if df is missing.
+# next to the database (see PRINT_BACKUP in _copy_scripts). A conversion creates two files of $size KiB, and a further
+# $size KiB must remain free. The space check is skipped if df is missing.
 _CHECK_DISK_SPACE = """set -e
-if [ "$(df -B 2K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then
-  echo "not enough disk space for a copy of $size KiB in /etc/ovn" >&2
+if [ "$(df -B 3K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then
+  echo "not enough disk space for a copy in /etc/ovn: $((3 * size)) KiB required" >&2
   exit 1
 fi
 chmod 700 "$1" 2>/dev/null || true

@@ -108,3 +108,13 @@ def test_copy_is_refused_if_disk_space_is_low(build_command: Callable[[Path], li
     assert re.search(rb"(no room|not enough disk space) for a copy", result.stderr)
     assert not result.stdout
     assert not (file.parent / lines.COPY_DIRECTORY).exists()
+
+
+@pytest.mark.parametrize(("multiple", "is_copied"), [(2.9, False), (3, True)])
+def test_kube_backend_requires_three_times_file_size(file: Path, multiple: float, is_copied: bool) -> None:
+    programs, free_kib = file.parent / "programs", int(multiple * file.stat().st_blocks / 2)
+    programs.mkdir()
+    (programs / "df").write_text(f'#!/bin/sh\n[ "$1" = -B ] || shift\necho $(({free_kib} / ${{2%K}}))\n')
+    (programs / "df").chmod(0o755)
+    result = run(kube_backend_command(file), file, PATH=f"{programs}:{os.environ['PATH']}")
+    assert (result.returncode == 0) == is_copied
