@@ -31,6 +31,8 @@ while True:
     if not chunk:
         sys.exit("the server closed the connection")
     text += chunk
+    if not chunk.rstrip().endswith(b"}"):
+        continue
     try:
         reply = json.loads(text)
     except ValueError:

@@ -30,6 +30,9 @@ TRANSACTION_COMMENT = "ovnswap restore"
 SECONDS_PER_MIB = 0.3
 """The time for which a transaction blocks a server, for each MiB of its rows. We measured 0.10 to 0.24 s."""
 
+_SECONDS_PER_SELECTED_ROW = 15e-6
+"""The time for which a select blocks a server, for each row. We measured 0.85 s for the names of 60,000 ports."""
+
 
 @dataclass(frozen=True, slots=True)
 class DatabaseRows:
@@ -140,6 +143,9 @@ class RowComparison:
             for key in self._index_keys(table, json.loads(new_text))
         }
         self._indexed_tables = sorted({table for table, _ in self._added_by_key})
+        selected_rows = sum(len(current.tables.get(table, {})) for table in self._indexed_tables)
+        self.select_seconds = _SECONDS_PER_SELECTED_ROW * selected_rows
+        """The expected time that ``select_keys`` adds to a transaction."""
 
     def summarize(self) -> RowDifference:
         """Return the number of differing rows in each table, and the transaction that restores all of them."""

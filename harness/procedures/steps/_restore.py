@@ -230,7 +230,8 @@ class RestoreBackup(Step):
                     todo=self._offline_advice,
                 )
             node = (view.leader(self.database) or leader)[0]
-            conflict, superseded = self._commit(executor, node, comparison)
+            can_select = difference.blocking_seconds + comparison.select_seconds <= limit
+            conflict, superseded = self._commit(executor, node, comparison, _MAX_ATTEMPTS_PER_COPY if can_select else 1)
             if not conflict:
                 remark = self._verify(executor, leader[1].cluster_id, comparison, superseded)
                 return Reply(0, f"restored: {difference}{remark}")
@@ -249,14 +250,14 @@ class RestoreBackup(Step):
         except OvnswapError as error:
             raise StepFailed(error.seen, why="no row was changed", todo=error.todo) from error
 
-    def _commit(self, executor: Executor, node: str, comparison: RowComparison) -> tuple[str, set[str]]:
+    def _commit(self, executor: Executor, node: str, comparison: RowComparison, attempts: int) -> tuple[str, set[str]]:
         """Commit the transaction. Return the conflict that prevented this or "", and the UUIDs of the omitted rows.
 
         A row cannot return if a client has taken its name since the copy. A rejected attempt reveals these rows, so the
         next one follows immediately. The first attempt does not read the names, because that scans whole tables.
         """
         superseded: set[str] = set()
-        for attempt in range(_MAX_ATTEMPTS_PER_COPY):
+        for attempt in range(attempts):
             transaction = comparison.build_transaction(superseded, select_keys=attempt > 0)
             results, conflict = self._send(executor, node, transaction)
             if not conflict:

@@ -286,6 +286,19 @@ def test_restore_is_inconclusive_if_result_cannot_be_verified(backup_and_now, at
     assert len(executor.written) == 1
 
 
+@pytest.mark.parametrize(("seconds_per_row", "attempts_per_copy"), [(0.1, 2), (10, 1)])
+def test_restore_scans_table_only_if_that_cannot_cause_election(
+    tmp_path, monkeypatch, seconds_per_row, attempts_per_copy
+):
+    monkeypatch.setattr("harness.cluster._row_difference._SECONDS_PER_SELECTED_ROW", seconds_per_row)
+    backup, view = write_backup(tmp_path / "backup", insert(1, "a")), healthy(3).view()
+    conflict = Reply(0, '[{"error":"constraint violation"}]')
+    executor = ScriptedExecutor(write_backup(tmp_path / "now", insert(2, "b")), view, conflict)
+    with pytest.raises(StepFailed):
+        find_step(restore(view, str(backup)), RestoreBackup).act(executor, view)
+    assert len(executor.written) == attempts_per_copy * len(executor.copied)
+
+
 def test_failed_copy_appears_in_plan_and_stops_first_step(backup_and_now):
     (backup, _), view = backup_and_now, healthy(3).view()
     plan = plan_with_difference(view, backup, None)
