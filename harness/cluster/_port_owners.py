@@ -14,7 +14,7 @@ from typing import Any
 from harness.cluster._switch_ports import parse_ips
 
 _DEFAULT_PROVIDER = "ovn"
-_IP_SUFFIX = ".kubernetes.io/ip_address"
+_INTERFACE_SUFFIXES = (".kubernetes.io/ip_address", ".kubernetes.io/allocated")
 NODE_PORT_PREFIX = "node-"
 
 
@@ -96,7 +96,7 @@ class PortOwners:
         if pod["spec"].get("hostNetwork") or (_has_finished(pod) and "StatefulSet" not in parents):
             return
         keys = metadata.get("annotations") or ()
-        providers = [key.removesuffix(_IP_SUFFIX) for key in keys if key.endswith(_IP_SUFFIX)]
+        providers = sorted({key.rpartition(".kubernetes.io/")[0] for key in keys if key.endswith(_INTERFACE_SUFFIXES)})
         # The controller's option --keep-vm-ip decides whether a port is named after the machine or after its pod.
         for name in filter(None, (metadata["name"], parents.get("VirtualMachineInstance"))):
             interfaces = {}

@@ -47,6 +47,9 @@ def classify_port(port: SwitchPort, owners: PortOwners) -> SuspectPort | None:
         return None
     if vip is not None:  # The controller does not re-create the port of a VIP.
         return SuspectPort(port, f"its VIP has {_describe(vip)}")
+    ip = owners.ips.get(port.name)
+    if not any(interfaces) and ip is not None and ip.is_binding and _matches(port, ip):
+        return None
     if interfaces:
         return _classify_with_pod(port, interfaces)
     return _classify_without_pod(port, owner, owners)
@@ -75,8 +78,6 @@ def _classify_with_pod(port: SwitchPort, interfaces: Sequence[Assignment | None]
 
 def _classify_without_pod(port: SwitchPort, owner: str, owners: PortOwners) -> SuspectPort | None:
     ip = owners.ips.get(port.name)
-    if ip is not None and ip.is_binding and _matches(port, ip):
-        return None
     if owners.denied:
         return SuspectPort(port, "it has no running pod, but its address may be reserved")
     if ip is not None and _contradicts(port, ip):

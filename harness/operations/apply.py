@@ -17,6 +17,7 @@ from harness.errors import BadInput, Interrupted, OvnswapError, Refused, Stopped
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
 from harness.operations._evidence import add_evidence
+from harness.operations._port_checks import add_port_preview
 from harness.operations._restore_difference import with_comparison
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
@@ -206,6 +207,7 @@ class LockedCluster:
             if self._settings.dry_run:
                 raise DryRunFinished([*plan.refusals, *probes, *dry_run_patches(self.executor, plan)])
             plan = replace(plan, checks=(*plan.checks, *(check for check in probes if check.verdict == REFUSED)))
+            plan = add_port_preview(plan, view, self.executor)
             control = RunControl(plan, self._settings.conditions, notify, callbacks.confirm_step)
             # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]

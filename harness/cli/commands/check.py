@@ -24,6 +24,7 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.operations import connection
+from harness.operations._port_checks import preview_ports
 from harness.operations._restore_difference import with_comparison
 from harness.operations.apply import REQUIRED_ROLES
 from harness.operations.capabilities import check_capabilities
@@ -105,6 +106,7 @@ def _check(
                 and all(result.verdict != REFUSED for result in checks)
             ):
                 checks += check_capabilities(executor, current_plan, view, inspect)
+                checks += preview_ports(current_plan, view, executor)
     else:
         snapshot, checks = take_snapshot(source), []
         with refusing_collected_state(snapshot, request):

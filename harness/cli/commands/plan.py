@@ -120,12 +120,14 @@ def _plan(
 
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
-        if source.is_cluster and request.verb == PlanVerb.RESTORE:
+        if source.is_cluster and request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
+            from harness.operations._port_checks import add_port_preview
             from harness.operations._restore_difference import with_comparison
 
             with cluster.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)
-                return build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
+                new_plan = build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
+                return add_port_preview(new_plan, snapshot.view, executor)
         return build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
     except BadInput as error:
         if not has_tag(error.seen, ProblemKind.NODE_NOT_FOUND):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import closing
 
 import pytest
@@ -104,3 +105,31 @@ def test_step_fails_if_outdated_port_cannot_be_deleted(operators, ports):
     operators.answer_ports = lambda pod, text: Reply(1, "disk full") if b"mutate" in text else answer(pod, text)
     with pytest.raises(StepFailed, match="disk full"):
         run_step(ports.lab)
+
+
+def verify_ports(operators):
+    result = operators.type("verify", "-o", "json")
+    return result.exit_code, [check for check in json.loads(result.stdout)["checks"] if check["id"] == "PORTS"]
+
+
+def test_verify_fails_only_while_ports_share_address(operators, ports):
+    leave_port_behind(ports, "job")
+    assert ports.create_pod("new", ports.pods["job"])
+    code, (shared, outdated) = verify_ports(operators)
+    assert (code, shared["verdict"], outdated["verdict"]) == (1, "refused", "warn")
+    assert all(word in shared["seen"] for word in ("job.default", "new.default", ports.pods["job"]))
+    assert "lsp-del" in outdated["commands"][0]
+    run_step(ports.lab)
+    code, (check,) = verify_ports(operators)
+    assert (code, check["verdict"]) == (0, "ok")
+
+
+def test_verify_ignores_port_deleted_during_check(operators, ports):
+    operators.before("list_port_owners", lambda: "job" in ports.pods and ports.delete_pod("job"))
+    assert [check["verdict"] for check in verify_ports(operators)[1]] == ["ok"]
+    assert "job" not in ports.pods
+
+
+def test_verify_warns_if_ports_cannot_be_read(operators):
+    operators.answer_ports = lambda *_: Reply(1, "connection refused")
+    assert [check["verdict"] for check in verify_ports(operators)[1]] == ["warn"]
