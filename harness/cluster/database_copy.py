@@ -14,7 +14,7 @@ from dataclasses import replace
 from harness.cluster import health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.run_record import RunRecord
+from harness.cluster.run_record import RunRecord, unfinished
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
@@ -90,10 +90,10 @@ def all_copies(view: ClusterView, files: Mapping[str, NodeFiles]) -> tuple[Datab
 
 
 def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
-    """Return a copy of ``view`` that lists the backups created by ``runs``."""
+    """Return a copy of ``view`` that lists the backups created by ``runs``, and has their unfinished run."""
     paths = [(run, path, db) for run in reversed(runs) for path in run.backups for db in DATABASES if db.file in path]
     backups = (DatabaseCopy(db, f"{run.host}:{path}", "", "", 0, 0, 0, (), run.began) for run, path, db in paths)
-    return replace(view, backups=tuple(backups))
+    return replace(view, backups=tuple(backups), unfinished_run=unfinished(runs))
 
 
 def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:

@@ -68,6 +68,12 @@ def conflict_remediation(metadata: Mapping[str, Any]) -> str:
     )
 
 
+def describe_suspension(workload: Workload) -> str:
+    """Return the instruction to suspend the tool that would restore the replica count of ``workload``."""
+    unknown = "suspend any tool that restores its replica count, such as Argo CD or Flux"
+    return _SUSPEND_ADVICE.get(workload.managed_by, unknown)
+
+
 def revert_prevention_advice(workload: Workload, addresses: str) -> str:
     """Explain how to keep the managing tool from reverting a change to ``addresses``. Return "" for no known tool.
 

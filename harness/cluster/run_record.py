@@ -18,6 +18,11 @@ from harness.cluster.procedure_names import PlanVerb
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
+ABORTED = "aborted"
+"""The state of a restore or recovery that did not succeed, and has nothing left to resume."""
+
+ONLINE, OFFLINE = "online", "offline"
+"""The methods of a restore."""
 
 EXPIRY_ANNOTATION = "ovnswap/expires"
 """The Lease's annotation with the Unix time at which its holder expires. A shell cannot easily parse renewTime."""
@@ -72,15 +77,54 @@ class RunRecord:
     """The address of the new node of a replacement, by which a rollback can remove it if its Node object is deleted."""
     defer_ovs_restart: bool = False
     """Whether the run was started with ``--defer-ovs-restart``."""
+    backup_digest: str = ""
+    """The SHA-256 checksum of the backup that a restore uses."""
+    method: str = ""
+    """The method of a restore. It is empty if the run does not record its progress, like an exported script."""
+    old_cluster_id: str = ""
+    """The cluster ID of the restored database before the restore."""
+    has_changed_files: bool = False
+    """Whether a restore has started to set the old files aside."""
+    unconfirmed: tuple[str, ...] = ()
+    """The databases whose data the run has started to replace, with an unknown outcome."""
+    installed: tuple[str, ...] = ()
+    """The databases whose data the run has replaced, each in the form ``DATABASE=CLUSTER_ID``."""
+    has_restarted: bool = False
+    """Whether servers may have run, and accepted writes, since the files were replaced."""
+
+    @property
+    def progress(self) -> dict[str, Any]:
+        """The fields that a resumed restore or recovery inherits."""
+        return {name: getattr(self, name) for name in _PROGRESS_FIELDS}
+
+    @property
+    def replaced_databases(self) -> tuple[str, ...]:
+        """The databases whose data the run has replaced, or may have replaced."""
+        return tuple(name for name in ("nb", "sb") if name in self.unconfirmed or self.find_installed_cluster(name))
+
+    def find_installed_cluster(self, database: str) -> str:
+        """Return the ID of the cluster into which the run has put the data of ``database``, or ""."""
+        entries = (str(entry).partition("=") for entry in self.installed)
+        return next((cluster_id for name, _, cluster_id in entries if name == database), "")
+
+    def with_installed_cluster(self, database: str, cluster_id: str) -> RunRecord:
+        """Return a copy which confirms that the cluster ``cluster_id`` has the new data of ``database``."""
+        others = (entry for entry in self.installed if not str(entry).startswith(f"{database}="))
+        unconfirmed = tuple(name for name in self.unconfirmed if name != database)
+        return replace(self, installed=(*others, f"{database}={cluster_id}"), unconfirmed=unconfirmed)
 
     @property
     def subject(self) -> str:
         """The request in command-line form, such as ``replace a --with b``."""
+        if self.verb == PlanVerb.RESTORE:
+            return f"{self.verb} {self.node}" + (f" --database {self.spare}" if self.spare else "")
         return f"{self.verb} {self.node}" + (f" --with {self.spare}" if self.spare else "")
 
     @property
     def words(self) -> str:
         """The request in human-readable form, such as ``replace a with b``."""
+        if self.verb == PlanVerb.RESTORE and self.spare:
+            return f"{self.verb} {self.spare} from {self.node}"
         return self.subject.replace(" --with ", " with ")
 
     @property
@@ -94,7 +138,16 @@ class RunRecord:
 
 
 _FIELD_NAMES = frozenset(field.name for field in fields(RunRecord))
-_LIST_FIELDS = ("members", "backups", "gone")
+_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed")
+_PROGRESS_FIELDS = (
+    "backup_digest",
+    "method",
+    "old_cluster_id",
+    "has_changed_files",
+    "unconfirmed",
+    "installed",
+    "has_restarted",
+)
 
 
 def from_dict(data: Mapping[str, Any]) -> RunRecord:
@@ -154,7 +207,8 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
     """Return ``records`` with ``new`` at the end, replacing the earlier state of the same run.
 
     An unfinished run is marked as ``continued`` if ``new`` completed a membership change, or if both runs concern the
-    same node. Nodes that a recovery treats as permanently lost also count as its nodes.
+    same node. Nodes that a recovery treats as permanently lost also count as its nodes. A recovery also takes over any
+    restore or recovery, and a restore takes over any restore.
 
     There are two exceptions, in which an unfinished membership change must still be resumed. One is a recovery that
     only uses the copy on one of the change's nodes. The other is a repair of the change's new node.
@@ -172,6 +226,8 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
             nodes &= {record.node} if new.verb == PlanVerb.REPAIR and record.verb != PlanVerb.ADD else set()
         nodes.update(new.gone)
         is_related = not nodes.isdisjoint({record.node, record.spare})
+        if record.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
+            is_related |= new.verb in (PlanVerb.RECOVER, record.verb)
         is_taken_over = record.is_open and (is_related or _supersedes_earlier_runs(new))
         kept.append(replace(record, state=CONTINUED) if is_taken_over else record)
     return (*kept, new)

@@ -16,6 +16,7 @@ from harness.cluster._evidence import Certificate, ChainCheck, Evidence
 from harness.cluster._log_lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.run_record import RunRecord
 from harness.cluster.start_failure import PodLog
 from harness.cluster.symptoms import Symptom
 from harness.cluster.workload_settings import WorkloadSettings
@@ -474,6 +475,7 @@ class ClusterView:
         certificates: The expiry dates of the TLS certificates that were read.
         chains: The results of verifying each member's certificate against its CA bundle.
         accepted: The findings whose risk the operator has accepted.
+        unfinished_run: The recorded run that can be resumed, if the run records were read.
     """
 
     at: float
@@ -496,6 +498,7 @@ class ClusterView:
     certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)
     chains: tuple[ChainCheck, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     accepted: tuple[Acceptance, ...] = field(default=(), repr=False, compare=False, kw_only=True)
+    unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

@@ -13,11 +13,12 @@ from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
-from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StoppedSafe
+from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
 from harness.operations._evidence import add_evidence
 from harness.operations._port_checks import add_port_preview
+from harness.operations._rebuild_progress import ProgressRecorder, add_initial_progress
 from harness.operations._restore_difference import with_comparison
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
@@ -63,6 +64,8 @@ RESTART_BACKOFF = 300.0
 
 If the pod of the joining member keeps restarting, a resumed run waits this much longer for it.
 """
+
+_SAVE_ATTEMPTS = 3
 
 REQUIRED_ROLES = ("observe", "operate", "clean")
 
@@ -130,18 +133,7 @@ class LockedCluster:
 
         executor, settings, journal = self.executor, self._settings, self._journal
         notify = self._callbacks.on_message
-        if settings.conditions.stall and settings.no_writes:
-            raise BadInput(
-                "--max-stall and --no-write-probe cannot be combined",
-                why="the probe measures the stalls",
-                todo="remove one of them",
-            )
-        if settings.conditions.stall and request.verb == PlanVerb.RESTORE:
-            raise BadInput(
-                "--max-stall is not supported with restore",
-                why="the restore would overwrite the probe's writes",
-                todo="remove the option",
-            )
+        _check_stall_limit(settings, request)
         skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
         has_started = bool(timeout or until or back) or self.has_unfinished_run(request)
         request = with_comparison(request, executor)
@@ -152,6 +144,7 @@ class LockedCluster:
         if should_stop is not None:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
         record = replace(create_run_record(settings, plan, view), back=back)
+        record = add_initial_progress(record, plan, view, is_resumed=request.is_resumed)
         journal.run_fields = {**record.as_dict(), "cluster": executor.installation.uid, "plan": plan.as_dict()}
         if settings.accepted:
             journal.run_fields["accepted"] = [str(item) for item in settings.accepted]
@@ -166,22 +159,34 @@ class LockedCluster:
         with stop_gracefully_on_signals(control):
             reporter = self._callbacks.reporter(plan, control, view, journal.path)
             writes = WriteProbe(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
-            target = RunTarget(
-                cast(LabExecutor, executor) if skips_probe else writes,
-                "kube",
-                connection.describe_cluster(executor),
-                self.lock,
-            )
+            inner = cast(LabExecutor, executor) if skips_probe else writes
+            progress = ProgressRecorder(inner, record, self._save_progress)
+            target = RunTarget(progress, "kube", connection.describe_cluster(executor), self.lock, progress.watch)
             try:
                 outcome = run(target, plan, journal, reporter, settings.pace, control)
             finally:
                 for command in writes.remove_key():
                     notify(f"note: failed to remove the write probe's key, which is harmless; to remove it: {command}")
-        if executor.api.has_sent_change or outcome.error is None:
-            self.lock.save_record(_final_record(record, outcome))
+        has_effect = executor.api.has_sent_change or outcome.error is None
+        last_view = outcome.recorder.view if outcome.recorder is not None else None
+        outcome = replace(outcome, error=progress.conclude(outcome.error, last_view or view))
+        if has_effect:
+            self.lock.save_record(_final_record(progress.record, outcome))
         else:  # The run changed nothing, so restore the records of the earlier runs.
             self.lock.save_runs(earlier_runs)
         return outcome
+
+    def _save_progress(self, record: RunRecord) -> None:
+        """Store ``record`` in the journal and the Lease. Raise :class:`StepFailed` if the Lease is not updated."""
+        self._journal.record("progress", progress=record.progress)
+        for _ in range(_SAVE_ATTEMPTS):
+            self.lock.save_record(record)
+            stored = connection.read_lock(self.executor)[1]
+            if any((run.run_id, run.progress) == (record.run_id, record.progress) for run in stored):
+                return
+            self.lock.check()
+        why = "without it, a resumed run could replace the data twice"
+        raise StepFailed("failed to record the progress in the Lease", why=why, todo="rerun this command")
 
     def _plan_and_confirm(
         self, request: PlanRequest, saved_plan: Plan | None, timeout: float, until: str, has_started: bool
@@ -264,6 +269,22 @@ class LockedCluster:
             self.executor.sleep(2.0)
 
 
+def _check_stall_limit(settings: RunSettings, request: PlanRequest) -> None:
+    """Raise :class:`BadInput` if ``--max-stall`` is set for a run without a write probe."""
+    if settings.conditions.stall and settings.no_writes:
+        raise BadInput(
+            "--max-stall and --no-write-probe cannot be combined",
+            why="the probe measures the stalls",
+            todo="remove one of them",
+        )
+    if settings.conditions.stall and request.verb == PlanVerb.RESTORE:
+        raise BadInput(
+            "--max-stall is not supported with restore",
+            why="the restore would overwrite the probe's writes",
+            todo="remove the option",
+        )
+
+
 @contextmanager
 def lock_cluster(
     cluster: ClusterRef, settings: RunSettings, callbacks: Callbacks, *, outwait_holder: bool = False
@@ -344,7 +365,7 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
     between_changes = isinstance(outcome.error, Interrupted) and not outcome.error.why
     return replace(
         record,
-        state=DONE if done else STOPPED,
+        state=(DONE if done else STOPPED) if record.is_open else record.state,
         ended=outcome.ended,
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
         safe=done or isinstance(outcome.error, StoppedSafe) or between_changes,

@@ -12,12 +12,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, health
+from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.addresses import is_ip
-from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, RunRecord, current_user, utc_now
+from harness.cluster.database_copy import with_backups
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
+from harness.operations._rebuild_progress import REBUILD_VERBS
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
@@ -106,6 +109,8 @@ def resume_change(
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
             record, view = journal_record or last_unfinished_run(locked), locked.executor.view()
+            if journal_record is not None and record.verb == PlanVerb.RESTORE:
+                record = _find_current_record(locked, record)
             _require_new_node(record, view)
             record = with_inferred_address(record, view)
             record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)
@@ -183,6 +188,11 @@ def abort_inactive_run(
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
             record, current = last_unfinished_run(locked), locked.executor.view()
+            current = with_backups(current, locked.lock.runs)
+            if record.verb in REBUILD_VERBS and (
+                result := _abort_rebuild(locked, current, settings, notify, back=back)
+            ):
+                return result
             if back and not record.back:
                 _require_old_node(record, current)
             record = with_inferred_address(record, current)
@@ -223,6 +233,41 @@ def abort_inactive_run(
         notify(f"{outcome.error.seen}; {resume_advice(record)}")
         return ChangeResult(ResultKind.SAFE_POINT, outcome)
     return ChangeResult(ResultKind.PLAN_RAN, outcome)
+
+
+def _find_current_record(locked: LockedCluster, journal_record: RunRecord) -> RunRecord:
+    """Return the record with which to resume the restore in a journal. The journal does not know about later runs.
+
+    Raise :class:`NothingToDo` if the restore is no longer unfinished.
+    """
+    if not locked.lock.runs and journal_record.is_open:  # The Lease was deleted.
+        locked.lock.save_record(journal_record)
+    record = unfinished(locked.lock.runs)
+    if record is None or record.words != journal_record.words:
+        raise NothingToDo(f"the cluster has no unfinished run to {journal_record.words}", todo="ovnswap history")
+    return record
+
+
+def _abort_rebuild(
+    locked: LockedCluster, view: ClusterView, settings: RunSettings, notify: Callable[[str], None], *, back: bool
+) -> ChangeResult | None:
+    """Close an unfinished restore that has changed nothing, or finish a restore or recovery that has replaced data.
+
+    Return None in any other case.
+    """
+    record = find_unfinished_restore(view) or view.unfinished_run
+    if record is None or record.procedure != ProcedureName.GUARDED:
+        return None
+    if record.verb == PlanVerb.RESTORE and not has_changed_cluster(record, view):
+        if settings.dry_run:
+            raise DryRunFinished(())
+        locked.lock.save_record(replace(record, state=ABORTED, ended=utc_now(), safe=True))
+        notify(f"closed without restoring anything: {describe_run(record)}")
+        return ChangeResult(ResultKind.SAFE_POINT)
+    if back or not has_changed_cluster(record, view):
+        return None
+    notify(f"finishing the run, because it has no safe point left: {describe_run(record)}")
+    return ChangeResult(ResultKind.PLAN_RAN, locked.run_plan(PlanRequest.from_record(record), timeout=SETTLE_TIMEOUT))
 
 
 def _require_new_node(record: RunRecord, view: ClusterView) -> None:

@@ -37,6 +37,8 @@ class RunTarget:
     backend: str
     description: str
     lock: LeaseLock | None = None
+    watch: Callable[[Progress], None] | None = None
+    """A further observer of the run's steps."""
 
 
 def run(
@@ -64,6 +66,8 @@ def run(
 
     def watch(progress: Progress) -> None:
         recorder.record_progress(progress)
+        if lab.watch is not None:
+            lab.watch(progress)
         audit.record_progress(progress, recorder.view)
         if lab.lock is not None and progress.kind == "started":
             lab.lock.current_step = f"{progress.number}/{progress.total} {progress.step.title}"
@@ -104,12 +108,19 @@ def run(
         error=error,
         history=history,
         end=end,
-        lowest_tolerance=session.lowest_tolerance,
+        lowest_tolerance=_find_lowest_tolerance(session),
         forecast_tolerance=plan.lowest_tolerance(session.before) if session.before is not None else {},
         recorder=recorder,
         unobserved=unobserved,
         switch_restarts=session.observer.read_switch_restarts(),
     )
+
+
+def _find_lowest_tolerance(session: MonitoredExecutor) -> dict[str, int]:
+    """Return the lowest tolerance of each database. The monitor misses an outage that started before the run."""
+    if session.before is not None and not session.before.reports:
+        return {name: min(margin, -1) for name, margin in session.lowest_tolerance.items()}
+    return session.lowest_tolerance
 
 
 _JOURNAL_HINT = "choose another location with --journal PATH"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster._acceptance import Acceptance
+from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
@@ -109,7 +110,21 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
+    view = with_backups(view, runs)
+    if (restore := find_unfinished_restore(view)) is not None:
+        return _describe_stopped_restore(restore, view)
     return _describe_stopped_change(with_inferred_address(record, view), view, executor)
+
+
+def _describe_stopped_restore(record: RunRecord, view: ClusterView) -> IncompleteChange:
+    """Return how to close or finish the restore ``record``."""
+    seen = f"{describe_run(record)}; " + (f"stopped: {record.said}" if record.said else "interrupted")
+    # No failed node needs a repair first, because both commands work without it.
+    nodes = tuple(node.name for node in view.nodes)
+    if has_changed_cluster(record, view):
+        return IncompleteChange(seen, "ovnswap resume", nodes=nodes)
+    alternative = ("or restore the backup now:  ovnswap resume",)
+    return IncompleteChange(f"{seen}; no data was changed", "ovnswap abort", alternative, nodes=nodes)
 
 
 def _describe_stopped_change(
@@ -127,7 +142,7 @@ def _describe_stopped_change(
     # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
     # files without a helper pod, which ``resume`` creates.
     central = view.workload(CENTRAL)
-    can_resume |= record.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE) and central is not None and central.replicas == 0
+    can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
     is_reversible = can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
     rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if is_reversible else ()
@@ -170,7 +185,7 @@ def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRe
 
 def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
     try:
-        view = executor.view()
+        view = with_backups(executor.view(), [record])
         build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, executor.files)
     except OvnswapError as error:
         return isinstance(error, NothingToDo)
@@ -229,6 +244,9 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
     start_event, after = events[starts[-1]], events[starts[-1] + 1 :]
     defaults = {"run_id": path.parent.name, "journal": str(path), "began": start_event.get("time", "")}
     values = {**defaults, **untold, **start_event}
+    for event in after:
+        if event["event"] == "progress" and isinstance(event.get("progress"), dict):
+            values |= event["progress"]
     if "verb" not in start_event:
         values |= _infer_operation(after)
     try:

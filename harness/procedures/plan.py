@@ -22,6 +22,10 @@ from harness.procedures.steps import (
     ConfirmEnd,
     MoveMonitor,
     Remove,
+    RemoveOutdatedPorts,
+    ResetAgents,
+    RestartWriter,
+    RestoreBackup,
     RollNextPod,
     ScaleMonitor,
     SetEnv,
@@ -296,6 +300,7 @@ def compute_safe_points(
     A read-only step is safe only if the preceding step is safe. No step is safe in these situations:
 
     * ovn-central is stopped.
+    * A database was replaced, and its clients or ports are not yet updated.
     * A write client does not list one of the voters in OVN_DB_IPS. ``unknown`` contains the voters that are not listed
       at the start.
     * The new node is a voter and the old node is not yet removed. If each of them led one database, no ovn-northd
@@ -321,7 +326,18 @@ def compute_safe_points(
             not stopped and are_voters_listed and step.safe_point and (not step.read_only or not results or results[-1])
         )
         results.append(safe)
-    return tuple(results)
+    unfinished = _find_steps_before_resync(steps)
+    return tuple(safe and number not in unfinished for number, safe in enumerate(results))
+
+
+def _find_steps_before_resync(steps: Sequence[Step]) -> range:
+    """Return the indexes of the steps after which a replaced database has outdated ports or clients that reject it."""
+    resyncs = [number for number, step in enumerate(steps) if isinstance(step, ResetAgents | RemoveOutdatedPorts)]
+    starts = [number for number, step in enumerate(steps) if isinstance(step, RestoreBackup | StopCentral)]
+    if not resyncs:
+        return range(0)
+    restarts = [number for number, step in enumerate(steps) if isinstance(step, RestartWriter)]
+    return range(min(starts, default=0), max(*resyncs, *restarts, 0))
 
 
 def _updates_write_client(step: Step) -> TypeGuard[SetEnv]:

@@ -8,12 +8,19 @@ stuck in ``joining``.
 
 from __future__ import annotations
 
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Database
+from harness.cluster._restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
+from harness.cluster.procedure_names import PlanVerb
+from harness.errors import NothingToDo
+from harness.procedures._outage_notes import add_stop_notes
 from harness.procedures._recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures._recovery.decide import decide
-from harness.procedures._recovery.facts import CopiesAhead, gather_facts
+from harness.procedures._recovery.decisions import Reconcile, Refuse, Rejoin
+from harness.procedures._recovery.facts import CopiesAhead, CopyChoice, gather_facts
+from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.losses import DatabaseLoss
+from harness.procedures._recovery.plan_parts import create_plan
 from harness.procedures._recovery.plans import build_recovery_plan
 from harness.procedures.plan import Plan
 
@@ -33,6 +40,25 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     exists or a name is invalid.
     """
     facts = gather_facts(view, gone, copy, look)
-    decision = decide(facts)
+    earlier = find_unfinished_restore(view) or view.unfinished_run
+    replaced = {Database(name) for name in earlier.replaced_databases} if earlier is not None else set()
+    try:
+        decision = decide(facts)
+    except NothingToDo:
+        if not replaced or earlier is None or earlier.verb != PlanVerb.RECOVER:
+            raise
+        return add_final_steps(view, _plan_without_server_changes(view, earlier.node), replaced)
     assert_no_newer_copy_is_discarded(facts, decision)
-    return build_recovery_plan(facts, decision)
+    plan = build_recovery_plan(facts, decision)
+    if isinstance(decision, Refuse):
+        return plan
+    replaced |= {selection.database for selection in decision.selections if selection.is_rebuilt}
+    if isinstance(decision, Rejoin | Reconcile):  # Clients may have written to a copy that the plan discards.
+        replaced |= {selection.database for selection in decision.selections if selection.discarded}
+    return add_stop_notes(view, add_final_steps(view, plan, replaced))
+
+
+def _plan_without_server_changes(view: ClusterView, copy: str) -> Plan:
+    """Return an empty plan for a recovery from ``copy`` that was interrupted after it had started the servers."""
+    node = view.node(CopyChoice(copy).node) or view.nodes[0]
+    return create_plan(node, (), "the databases are already recovered, so only their clients are updated")

@@ -7,8 +7,9 @@ from dataclasses import dataclass, field, fields, replace
 from functools import cache
 from typing import Any
 
-from harness.cluster import CENTRAL, ClusterView
+from harness.cluster import CENTRAL, ClusterView, Database
 from harness.cluster._deferred_lists import DEFER_OPTION
+from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.database_copy import FileInspector as FileInspector  # noqa: PLC0414
 from harness.cluster.database_copy import inspect_nodes
 from harness.cluster.preflight import WARN
@@ -16,6 +17,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Refused
 from harness.procedures import careless, documented
+from harness.procedures._recovery.resume_restore import RESUMED
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
 from harness.procedures.plan import Plan, Target, is_python_procedure
 from harness.procedures.planning._step_checks import STALL
@@ -87,6 +89,8 @@ class PlanRequest:
     @property
     def description(self) -> str:
         """A human-readable description, such as ``replace a with b``."""
+        if self.verb == PlanVerb.RESTORE and self.spare:
+            return f"{self.verb} {self.spare} from {self.node}"
         return f"{self.verb} {self.node}" + (f" with {self.spare}" if self.spare else "")
 
     @property
@@ -141,6 +145,14 @@ class PlanRequest:
             return cls(
                 plan.procedure, plan.verb, backup.file, backup.database.value, offline=isinstance(backup, StageBackup)
             )
+        for check in plan.checks:
+            if check.id == RESUMED and len(check.evidence) == 2:
+                file, database = check.evidence
+                return cls(plan.procedure, plan.verb, file, database, offline=StopCentral((), ()) in plan.steps)
+        return cls._from_membership_plan(plan)
+
+    @classmethod
+    def _from_membership_plan(cls, plan: Plan) -> PlanRequest:
         spare = plan.new.node if plan.verb == PlanVerb.REPLACE and plan.new is not None else ""
         stall, gone = _accepts_stall(plan), _find_gone_nodes(plan)
         batch_sizes = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
@@ -196,6 +208,7 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
+    _require_no_restore_outage(wanted, view)
     if wanted.given is None and _has_lost_old_node(wanted, view):
         return _plan_by_address(wanted, view, look)
     if is_python_procedure(wanted.procedure):
@@ -210,6 +223,16 @@ def build_reference_plan(request: PlanRequest, view: ClusterView, inspect_files:
     """Return the plan of ovnswap's own (guarded) procedure for the same operation and nodes as ``request``."""
     reference = replace(request, procedure=ProcedureName.GUARDED, given=None, saved=None, function=None)
     return build_plan(reference, view, inspect_files)
+
+
+def _require_no_restore_outage(request: PlanRequest, view: ClusterView) -> None:
+    """Refuse a membership change while an unfinished restore keeps a database down. Its advice could start the pods."""
+    record = find_unfinished_restore(view)
+    if record is None or request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
+        return
+    if has_changed_cluster(record, view) and view.leader(Database(record.spare)) is None:
+        why = f"{record.spare} has no leader"
+        raise Refused(f"a restore is unfinished: {record.words}", why=why, todo="finish it: ovnswap resume")
 
 
 def _has_lost_old_node(request: PlanRequest, view: ClusterView) -> bool:
@@ -305,6 +328,8 @@ def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files:
             offline=request.offline,
             compare=request.compare_backup,
             inspect_files=read_files,
+            is_resumed=request.is_resumed,
+            reconcile=request.mend,
         )
     if request.verb == PlanVerb.REPAIR:
         return repair(

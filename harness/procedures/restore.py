@@ -7,26 +7,33 @@ stops ovn-central and bootstraps a new Raft cluster from the file, because a lar
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
+from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster._row_difference import RowDifference, TableDifference
 from harness.cluster.backup_file import BackupFile, read_backup
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.errors import BadInput, OvnswapError
+from harness.cluster.run_record import OFFLINE, RunRecord
+from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
+from harness.procedures._outage_notes import add_stop_notes, describe_outage
+from harness.procedures._recovery.facts import is_stopped
+from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.plan_parts import check_installation
+from harness.procedures._recovery.resume_restore import plan_remaining_restore
+from harness.procedures.diagnosis.conditions import size
 from harness.procedures.diagnosis.plan_checks import check_raft_health
 from harness.procedures.diagnosis.servers import format_duration
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup, StageBackup, Step
-from harness.procedures.steps._restore import FollowUp, max_blocking_seconds
+from harness.procedures.steps._restore import max_blocking_seconds
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import tag
 
 OTHER_WRITERS_NOTE = (
     "if other systems write to these databases, such as OpenStack Neutron or OVN interconnection, resynchronize them "
@@ -35,6 +42,8 @@ OTHER_WRITERS_NOTE = (
 
 BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
 """A function that compares a backup with the running database."""
+
+_BACKUP_CHECK = "BACKUP-MISMATCH"
 
 _TABLES_WITH_TUNNEL_KEYS = ("Logical_Switch", "Logical_Router", "Logical_Switch_Port", "Logical_Router_Port")
 
@@ -47,55 +56,107 @@ def restore(
     offline: bool = False,
     compare: BackupComparer | None = None,
     inspect_files: FileInspector = lambda _node: None,
+    is_resumed: bool = False,
+    reconcile: bool = False,
 ) -> Plan:
-    """Return a plan that restores the backup in ``file``.
+    """Return a plan that restores the backup in ``file``, or that finishes the unfinished restore of that backup.
 
     Args:
         database: The database that the operator expects, or "" to use the one in the file.
         offline: Whether to use the offline method even if the difference is small or unknown.
         compare: A function that returns the difference, or None if the running database cannot be read.
-        inspect_files: A function that returns the files of a node. They show whether an offline restore has started.
+        inspect_files: A function that returns the files of a node.
+        is_resumed: Whether the plan continues the recorded run, regardless of what ``file`` contains now.
+        reconcile: Whether to restore the backup again if the only node with the restored database is lost.
 
-    Raise :class:`BadInput` if the file is not a backup, is damaged, or contains the other database.
+    Raise :class:`BadInput` if the file is not a backup, is damaged, or contains the other database. Raise
+    :class:`Refused` if the restore of another backup must be finished first.
     """
+    first, record = _find_first_node(view), find_unfinished_restore(view)
+    if record is not None and has_changed_cluster(record, view):
+        record = replace(record, backup_digest=record.backup_digest or _read_digest(record.node))
+        if not is_resumed and read_backup(Path(file)).digest != record.backup_digest:
+            why = "it has already changed the cluster"
+            raise Refused(f"another restore is unfinished: {record.words}", why=why, todo="finish it: ovnswap resume")
+        return add_stop_notes(view, plan_remaining_restore(view, record, first, inspect_files, accepts_loss=reconcile))
+    if record is not None and is_resumed:
+        _require_recorded_backup(record)
+        offline = record.method == OFFLINE
     backup = read_backup(Path(file))
     if database and backup.database is not Database(database):
         seen = f"{file} is a backup of {backup.database}, not of {database}"
         raise BadInput(seen, todo=f"specify a backup of {database}, or omit --database {database}")
-    first = _find_first_node(view)
     stage = StageBackup(backup.database, str(backup.path.absolute()), backup.digest, first.name, view.directory)
-    files = inspect_files(first.name)
-    is_staged = files is not None and stage.staged_name in (files.names or ())
+    # Labs, guided runs and printed commands have no record. The file is staged only after the comparison and the
+    # backup, so an interrupted run has completed both.
+    files = inspect_files(first.name) if is_stopped(view) else None
+    if files is not None and stage.staged_name in (files.names or ()):
+        record = RunRecord("", PlanVerb.RESTORE, stage.file, stage.database.value)
+        record = replace(record, backup_digest=stage.digest, method=OFFLINE)
+        return add_stop_notes(view, plan_remaining_restore(view, record, first, inspect_files, accepts_loss=False))
+    return _plan_new_restore(view, backup, stage, compare, offline=offline)
+
+
+def _read_digest(file: str) -> str:
+    """Return the checksum of the backup ``file``, or "" if this machine has no such backup."""
+    try:
+        return read_backup(Path(file)).digest
+    except BadInput:
+        return ""
+
+
+def _require_recorded_backup(record: RunRecord) -> None:
+    """Raise :class:`Refused` unless this machine has the backup with which the run ``record`` was started."""
+    digest = _read_digest(record.node)
+    if not digest or record.backup_digest not in ("", digest):
+        raise Refused(
+            f"{record.node} " + ("has changed since the restore started" if digest else "is missing or unreadable"),
+            why="the run has not changed any data yet, so it needs the original backup",
+            todo="close the run: ovnswap abort; or copy the backup to that path, then run ovnswap resume",
+        )
+
+
+def _plan_new_restore(
+    view: ClusterView, backup: BackupFile, stage: StageBackup, compare: BackupComparer | None, *, offline: bool
+) -> Plan:
+    """Compare the backup with the database, and return the plan for the method that suits the difference."""
+    database = backup.database
     summary = f"the backup {_describe_age(backup.last_transaction_at)} and contains {backup.format_row_counts()}"
-    notes = [f"{summary}. All newer writes to {backup.database} will be lost"]
-    # The file is staged only after the comparison and the backup, so an interrupted run has completed both.
-    if is_staged and lookup.require_central(view).replicas == 0:
-        return _plan_offline(view, stage, first, notes, f"an earlier restore has stopped {CENTRAL}", is_stopped=True)
-    checks = [
-        check for check in check_raft_health(view) if not check.databases or backup.database.value in check.databases
-    ]
+    notes = [f"{summary}. All newer writes to {database} will be lost"]
+    checks = [check for check in check_raft_health(view) if not check.databases or database.value in check.databases]
     is_healthy = all(check.verdict != REFUSED for check in checks)
-    difference, difference_notes = _find_difference(view, backup, compare if is_healthy else None)
+    try:
+        difference, difference_notes = _find_difference(view, backup, compare if is_healthy else None)
+    except Refused as error:
+        refusal = Check(_BACKUP_CHECK, REFUSED, error.seen, error.why, error.todo)
+        plan = (
+            _plan_offline(view, stage, notes, "requested") if offline else _plan_online(view, stage, notes, "default")
+        )
+        return replace(plan, checks=(refusal,))
     notes += difference_notes
     if offline:
-        return _plan_offline(view, stage, first, notes, "the offline method was requested")
+        return _plan_offline(view, stage, notes, "the offline method was requested")
     reason = "a difference that is too large for one transaction is refused, and needs --offline"
     if difference is not None:
-        seconds, limit = difference.blocking_seconds, max_blocking_seconds(view, backup.database)
+        seconds, limit = difference.blocking_seconds, max_blocking_seconds(view, database)
         reason = f"one transaction is expected to block the servers for {seconds:.1f} s, and the limit is {limit:.1f} s"
         if seconds > limit:
-            return _plan_offline(view, stage, first, notes, reason)
-    leader = view.leader(backup.database)
-    target = (view.node(leader[0]) if leader is not None else None) or first
-    order = f"online restore: write only the rows that differ to {backup.database}; no server restarts ({reason})"
-    plan_steps = [*_compare_and_back_up(stage), RestoreBackup(stage.database, stage.file, stage.digest)]
-    if is_staged:  # An offline restore may have been interrupted after the servers started.
-        plan_steps += _reconnect_clients(view, backup.database)
-    else:
-        plan_steps.append(AwaitInOrder())
-        if backup.database is Database.NB:
-            notes.append(_advise_controller_restart(view.namespace))
-    return _create_plan(target, plan_steps, order, notes, checks)
+            return _plan_offline(view, stage, notes, reason)
+    return replace(_plan_online(view, stage, notes, reason), checks=tuple(checks))
+
+
+def _plan_online(view: ClusterView, stage: StageBackup, notes: list[str], reason: str) -> Plan:
+    database, leader = stage.database, view.leader(stage.database)
+    target = (view.node(leader[0]) if leader is not None else None) or _find_first_node(view)
+    order = f"online restore: write only the rows that differ to {database}; no server restarts ({reason})"
+    plan_steps = [*_compare_and_back_up(stage), RestoreBackup(database, stage.file, stage.digest)]
+    plan = _create_plan(target, plan_steps, order, notes, [])
+    # The cluster keeps its ID and its log, so the clients of sb need no reset.
+    return _add_last_steps(view, plan, [database] if database is Database.NB else [])
+
+
+def _add_last_steps(view: ClusterView, plan: Plan, databases: list[Database]) -> Plan:
+    return replace(plan, steps=(*add_final_steps(view, plan, databases).steps, AwaitInOrder()))
 
 
 def _find_first_node(view: ClusterView) -> Node:
@@ -105,13 +166,6 @@ def _find_first_node(view: ClusterView) -> Node:
     if first is None:
         raise BadInput("no node runs ovn-central", todo="ovnswap status")
     return first
-
-
-def _advise_controller_restart(namespace: str) -> str:
-    restart = f"kubectl rollout restart deployment/kube-ovn-controller -n {namespace}"
-    return tag(
-        f"afterwards, restart kube-ovn-controller to resynchronize from Kubernetes: {restart}", FollowUp(restart)
-    )
 
 
 def _create_plan(node: Node, plan_steps: list[Step], order: str, notes: list[str], checks: list[Check]) -> Plan:
@@ -125,40 +179,29 @@ def _compare_and_back_up(stage: StageBackup) -> list[Step]:
     return [CompareBackup(stage.database, stage.file, stage.digest), Backup(stage.database)]
 
 
-def _reconnect_clients(view: ClusterView, database: Database) -> list[Step]:
-    """Return the steps that make the clients accept a newly bootstrapped ``database``."""
-    plan_steps: list[Step] = [steps.ResetAgents()] if database is Database.SB else []
-    for client in lookup.find_clients(view):
-        if client.kind == "Deployment":
-            plan_steps += [steps.RestartWriter(client.app), steps.AwaitClients(client.name)]
-    return [*plan_steps, AwaitInOrder()]
-
-
-def _plan_offline(
-    view: ClusterView, stage: StageBackup, first: Node, notes: list[str], reason: str, *, is_stopped: bool = False
-) -> Plan:
-    """Return a plan that bootstraps the database on ``first``, and lets the other members join it."""
-    database, directory = stage.database, view.directory
+def _plan_offline(view: ClusterView, stage: StageBackup, notes: list[str], reason: str) -> Plan:
+    """Return a plan that bootstraps the database on the first node, and lets the other members join it."""
+    database, directory, first = stage.database, view.directory, _find_first_node(view)
     members = [node for host in view.node_ips if (node := view.node_at(host)) is not None]
     plan_steps = [
-        *(() if is_stopped else _compare_and_back_up(stage)),
+        *_compare_and_back_up(stage),
         stage,
+        # With a second copy, the run can resume from any machine even if the first node fails.
+        *(replace(stage, node=node.name) for node in members[1:2]),
         steps.CheckCopy(database, first.name, directory, stage.staged_name),
         steps.StopCentral((), ()),
-        steps.FoundCluster(database, first.name, first.address, directory, stage.staged_name),
+        # The old cluster loses quorum before the new one exists, so starting the pods early cannot split the database.
         *(steps.SetOldAside(database, node.name, node.address, directory, given_up=True) for node in members[1:]),
+        steps.FoundCluster(database, first.name, first.address, directory, stage.staged_name),
         steps.Scale(CENTRAL, len(members)),
         *(steps.AwaitVoter(node.name, node.address) for node in members),
-        *_reconnect_clients(view, database),
     ]
-    checks = [] if is_stopped else check_raft_health(view)
-    checks += [*_check_members(view), *check_installation(view, view.node_ips)]
+    checks = [*check_raft_health(view), *_check_members(view), *check_installation(view, view.node_ips)]
+    checks += size.detect_warnings(view)
     order = f"offline restore: stop {CENTRAL}, and bootstrap {database} from the backup on {first.name} ({reason})"
-    outage = (
-        f"nb and sb are unavailable while {CENTRAL} is stopped. Running pods keep their flows, but new pods get no "
-        f"network until it is back. The old files stay on each node as {database.file}.aside-TIME"
-    )
-    return _create_plan(first, plan_steps, order, [*notes, outage], checks)
+    outage = describe_outage(database, Path(stage.file).stat().st_size)
+    plan = _create_plan(first, plan_steps, order, [*notes, outage], checks)
+    return add_stop_notes(view, _add_last_steps(view, plan, [database]))
 
 
 def _check_members(view: ClusterView) -> Iterator[Check]:
@@ -175,11 +218,16 @@ def _check_members(view: ClusterView) -> Iterator[Check]:
 def _find_difference(
     view: ClusterView, backup: BackupFile, compare: BackupComparer | None
 ) -> tuple[RowDifference | None, list[str]]:
-    """Return the difference, or None if it is unknown, and the notes that describe it."""
+    """Return the difference, or None if it is unknown, and the notes that describe it.
+
+    Raise :class:`Refused` if the backup does not suit the database.
+    """
     unknown = "the running database was not read, so the difference is unknown. With --backend kube, the plan shows it"
     if compare is not None:
         try:
             difference = compare(view, backup)
+        except Refused:
+            raise
         except OvnswapError as error:
             unknown = f"the difference is unknown: {error.seen}. Step 1 repeats the comparison, and stops if it fails"
         else:

@@ -10,7 +10,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.plan import compute_safe_points as compute_safe_points  # noqa: PLC0414
-from harness.procedures.steps import RestoreBackup, StageBackup, Step
+from harness.procedures.steps import Step
 from harness.util.quoting import clean
 
 NO_QUORUM = "NO QUORUM"
@@ -66,9 +66,10 @@ def format_margins(values: Mapping[str, int]) -> str:
 
 def subject(plan: Plan) -> str:
     """Return the plan's operation (such as ``remove``) and its target nodes, with their addresses."""
-    for step in plan.steps:
-        if isinstance(step, RestoreBackup | StageBackup):  # A restore changes a database, not its target node.
-            return f"{plan.verb} {step.database} from {clean(step.file)}"
+    if plan.verb == PlanVerb.RESTORE:  # A restore changes a database, not its target node.
+        from harness.procedures.request import PlanRequest
+
+        return clean(PlanRequest.from_plan(plan).description)
     old = f"{plan.old.node} ({plan.old.address})" if plan.old else ""
     new = f"{plan.new.node} ({plan.new.address})" if plan.new else ""
     if plan.verb == PlanVerb.REPLACE:

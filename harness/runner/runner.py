@@ -28,6 +28,7 @@ from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeR
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.runner._election_timers import TimerOverride
+from harness.runner._rebuild_guard import RebuildGuard
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
@@ -147,6 +148,7 @@ class Runner:
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
+        self._rebuild_guard = RebuildGuard(self._executor)
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -173,8 +175,10 @@ class Runner:
         try:
             for number, step in enumerate(self._plan.steps, start=1):
                 self._run_step(number, step)
+                self._rebuild_guard.check_after(step, self._outcomes[-1].reply)
                 if self._pace.between and number < len(self._plan.steps):
                     self._executor.sleep(self._pace.between)
+            self._rebuild_guard.check_end()
         except KeyboardInterrupt:
             self._restore_rollout_pause()
             self._timers.restore()
@@ -236,6 +240,7 @@ class Runner:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
             self._initial_pause = pause if (pause := PauseRollout(CENTRAL)).satisfied(view) else None
             self._timers.adopt(view)
+        self._rebuild_guard.check_before(step, view)
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return

@@ -43,7 +43,7 @@ def decide_rebuild(facts: RecoveryFacts, assessed: list[DatabaseLoss], split: It
     losses = _select_databases(facts.view, assessed)
     _validate_choice(facts, losses)
     source_node, sb_source = choose_sources(facts, losses)
-    cluster = _arrange_cluster(facts, losses, source_node, sb_source)
+    cluster = arrange_cluster(facts, losses, source_node, sb_source)
     cluster = replace(
         cluster,
         unreachable=find_unreachable_hosts(facts, [loss for loss in losses if loss.is_lost]),
@@ -96,7 +96,7 @@ def decide_rebuild_from_file(facts: RecoveryFacts) -> RebuildFromFile | None:
         problem = f"{facts.choice.file} contains only {database}, but the other database has no leader"
         raise BadInput(problem, todo="ovnswap status")
     loss = DatabaseLoss(database, (source,), missing=(), left=0, needed=1, is_lost=True)
-    cluster = _arrange_cluster(facts, [loss], lookup.find_node(view, facts.choice.node))
+    cluster = arrange_cluster(facts, [loss], lookup.find_node(view, facts.choice.node))
     return RebuildFromFile(tuple(_select_copies(facts, cluster, db) for db in DATABASES), cluster)
 
 
@@ -148,7 +148,7 @@ def _decide_empty_sb(facts: RecoveryFacts, nb: DatabaseLoss | None) -> CreateEmp
     view = facts.view
     if nb is not None and (nb.is_lost or nb.missing):
         losses = [replace(nb, is_lost=True)]
-        cluster = _arrange_cluster(facts, losses, choose_source_node(facts, losses))
+        cluster = arrange_cluster(facts, losses, choose_source_node(facts, losses))
         cluster = replace(cluster, unreachable=find_unreachable_hosts(facts, losses))
         return RebuildWithEmptySb((_select_copies(facts, cluster, Database.NB), discard_sb(facts)), cluster)
     leader = view.leader(Database.NB)
@@ -158,7 +158,7 @@ def _decide_empty_sb(facts: RecoveryFacts, nb: DatabaseLoss | None) -> CreateEmp
     return CreateEmptySb((keep_cluster(facts, Database.NB, ()), discard_sb(facts)), members)
 
 
-def _arrange_cluster(
+def arrange_cluster(
     facts: RecoveryFacts, losses: list[DatabaseLoss], source_node: Node, sb_source: Node | None = None
 ) -> NewCluster:
     """Determine the members of the rebuilt databases, and the old files that must be set aside."""

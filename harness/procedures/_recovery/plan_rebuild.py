@@ -10,7 +10,7 @@ from harness.cluster.database_copy import all_copies, unread_files
 from harness.cluster.preflight import WARN, Check
 from harness.procedures import recover_damaged, recover_split, steps
 from harness.procedures._recovery.decisions import NewCluster
-from harness.procedures._recovery.facts import CopyChoice, RecoveryFacts, is_uninspected
+from harness.procedures._recovery.facts import CopyChoice, RecoveryFacts, is_stopped, is_uninspected
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import create_plan, start_member, update_clients
 from harness.procedures._recovery.rebuild_checks import build_notes, check_rebuild, warn_about_damage
@@ -69,19 +69,29 @@ def _explain_order(cluster: NewCluster) -> str:
 def _build_steps(
     facts: RecoveryFacts, cluster: NewCluster, lost_nodes: tuple[str, ...], *, empty_sb: bool = False
 ) -> Iterator[Step]:
+    """Yield the steps that rebuild the databases and update their clients."""
+    yield from build_server_steps(facts, cluster, lost_nodes, empty_sb=empty_sb)
+    if Database.SB in cluster.databases or empty_sb:
+        yield steps.ResetAgents()
+    yield from update_clients(facts.view, tuple(node.address for node in cluster.members))
+
+
+def build_server_steps(
+    facts: RecoveryFacts, cluster: NewCluster, lost_nodes: tuple[str, ...], *, empty_sb: bool = False
+) -> Iterator[Step]:
     """Yield the steps that back up the data, stop ovn-central, replace the files and start the new cluster."""
     view = facts.view
-    after = tuple(node.address for node in cluster.members)
     rebuilds_both = len(cluster.losses) + empty_sb == len(DATABASES) and all(
         loss.is_lost or len(loss.best.members) == 1 for loss in cluster.losses
     )
     bootstraps = list(_bootstrap_from_copies(view, cluster.losses, cluster.sources))
+    checks = [steps.CheckCopy(step.database, step.node, step.directory, step.source) for step in bootstraps]
+    stop, *unlabels = _stop_central(facts, cluster, lost_nodes, unlabels_all=rebuilds_both)
     yield from _back_up(view, cluster)
-    yield from (steps.CheckCopy(step.database, step.node, step.directory, step.source) for step in bootstraps)
-    yield from _stop_central(facts, cluster, lost_nodes, unlabels_all=rebuilds_both)
-    yield from build_node_ips_steps(view, after)
-    yield from bootstraps
-    yield from _set_old_files_aside(view, cluster)
+    # If the outage has already started, the plan must not present the checks as safe points.
+    yield from (stop, *checks) if is_stopped(view) else (*checks, stop)
+    yield from unlabels
+    yield from _replace_files(view, cluster, bootstraps)
     if empty_sb:
         yield from recover_damaged.set_sb_aside(view, cluster.members)
     if cluster.sb_source is not None:
@@ -91,9 +101,19 @@ def _build_steps(
             yield from start_member(view, node, number)
     else:
         yield from _start_members_together(view, cluster)
-    if Database.SB in cluster.databases or empty_sb:
-        yield steps.ResetAgents()
-    yield from update_clients(view, after)
+
+
+def _replace_files(view: ClusterView, cluster: NewCluster, bootstraps: list[steps.FoundCluster]) -> list[Step]:
+    """Return the steps that set NODE_IPS, bootstrap the new clusters and set the old files aside."""
+    node_ips = build_node_ips_steps(view, tuple(node.address for node in cluster.members))
+    renames = list(_set_old_files_aside(view, cluster))
+    if not any(step.source for step in bootstraps):
+        return [*node_ips, *bootstraps, *renames]
+    # The source is a separate file, so the old cluster may be intact. Another tool can start the pods after any step.
+    # The old cluster must therefore lose quorum before the new one exists, and the first node must always have a file.
+    first_hosts = (*view.node_ips[:1], cluster.members[0].address)
+    last = [step for step in renames if step.address in first_hosts]
+    return [*(step for step in renames if step not in last), *bootstraps, *node_ips, *last]
 
 
 def _back_up(view: ClusterView, cluster: NewCluster) -> Iterator[Step]:
@@ -154,7 +174,7 @@ def _bootstrap_from_copies(
             yield steps.FoundCluster(loss.database, node.name, node.address, view.directory, source)
 
 
-def _set_old_files_aside(view: ClusterView, cluster: NewCluster) -> Iterator[Step]:
+def _set_old_files_aside(view: ClusterView, cluster: NewCluster) -> Iterator[steps.SetOldAside]:
     for database, node in cluster.set_aside:
         yield steps.SetOldAside(database, node.name, node.address, view.directory, bootstraps=node is cluster.sb_source)
     for database, node in cluster.rivals:

@@ -7,7 +7,9 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder
+from harness.procedures.steps import AwaitInOrder, RemoveOutdatedPorts
+from harness.procedures.steps._restore import FollowUp
+from harness.util.tagged_text import tag
 
 
 def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Plan:
@@ -22,7 +24,18 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
             return new_plan
     if saved_plan.verb == PlanVerb.RESTORE:  # The operator confirms the current difference, not the saved one.
         saved_plan = replace(saved_plan, order=new_plan.order, notes=new_plan.notes)
+    if RemoveOutdatedPorts() in new_plan.steps and RemoveOutdatedPorts() not in saved_plan.steps:
+        saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _warn_about_ports(view)))))
     return replace(saved_plan, checks=new_plan.checks)
+
+
+def _warn_about_ports(view: ClusterView) -> str:
+    restart = f"kubectl rollout restart deployment/kube-ovn-controller -n {view.namespace}"
+    note = (
+        "this saved plan does not delete the ports of deleted pods, so new pods can get duplicate addresses. Create a "
+        f"new plan, or delete those ports afterwards and run: {restart}"
+    )
+    return tag(note, FollowUp(restart))
 
 
 def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
@@ -37,6 +50,8 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
         for step in plan.steps
         if not step.read_only
     }
+    if plan.verb == PlanVerb.RESTORE:  # An online restore of an earlier release has no steps for the clients.
+        changed.discard((None, None, None))
     for step in plan.steps:
         view = step.after(view)
     labels = {node.name: node.labels for node in view.nodes}

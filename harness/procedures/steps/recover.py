@@ -17,6 +17,7 @@ from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps._installed_cluster import read_installed_cluster
 from harness.procedures.steps._restore import CompareBackup as CompareBackup  # noqa: PLC0414
 from harness.procedures.steps._restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
@@ -26,6 +27,7 @@ from harness.procedures.steps.nodes import is_node_ready
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
 from harness.util.quoting import clean, word
+from harness.util.tagged_text import tag
 
 
 def find_database_with_leader(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
@@ -206,9 +208,6 @@ class FoundCluster(Step):
             f"{self.directory}/{self.database.file}{LAST_COPY}ID-TIME"
         )
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return view.leader(self.database) is not None
-
     def blocked(self, view: ClusterView) -> Problem | None:
         if (pod := _find_running_pod(view)) is None:
             return None
@@ -220,7 +219,8 @@ class FoundCluster(Step):
         require_node_arguments(self, view)
         reply = executor.found_cluster(self.database, self.node, self.source)
         why = f"the copy is unchanged, and {CENTRAL} is stopped"
-        return self.accepted(reply, "fix this error, then rerun this command", why)
+        self.accepted(reply, "fix this error, then rerun this command", why)
+        return Reply(0, tag(reply.text, read_installed_cluster(executor, self.database, self.node)))
 
     def impact(self, forecast: Forecast) -> Impact:
         alone = Standing((self.address,), frozenset())

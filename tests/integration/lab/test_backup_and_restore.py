@@ -63,7 +63,7 @@ def test_restore_returns_rows_to_state_of_backup(tmp_path: Path, monkeypatch: py
             assert re.search(rf"difference in {file['database']}: ", before_first_step)
             if file["database"] == "nb":
                 assert "Port_Group: 1 added, 1 deleted" in before_first_step
-                assert "rollout restart deployment/kube-ovn-controller" in " ".join(result.stdout.split())
+                assert re.search(r"done +restart kube-ovn-controller", result.stderr)
         assert names() == ["saved"]
 
         transact(Database.NB, insert("later"))

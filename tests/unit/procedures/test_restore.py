@@ -334,7 +334,11 @@ def test_export_warns_about_new_uuids_unless_offline(backup_and_now, form):
     for options in ((), ("--offline",)):
         result = ovnswap("plan", "restore", str(backup_and_now[0]), "-o", form, *options)
         assert result.exit_code == 0, result.output
-        assert ("re-creates" in result.stdout) == ("ovsdb-client restore" in result.stdout) == (not options)
+        assert (
+            ("--offline avoids" in re.sub(r"[\s#]+", " ", result.stdout))
+            == ("ovsdb-client restore" in result.stdout)
+            == (not options)
+        )
 
 
 @pytest.mark.parametrize("database", ["nb", "sb"])
