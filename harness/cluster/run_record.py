@@ -182,13 +182,14 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
     """Return the latest run that can be resumed or rolled back, or None.
 
     An unfinished run is ignored if a later run completed a membership change. The earlier run can still be recorded as
-    unfinished then, because plan.sh and older releases of ovnswap do not mark it as ``continued``.
+    unfinished then, because plan.sh and older releases of ovnswap do not mark it as ``continued``. A run that has
+    replaced a database is never ignored, because a membership change does not delete the outdated ports.
     """
+    is_superseded = False
     for record in reversed([*records]):
-        if record.is_open:
+        if record.is_open and (record.replaced_databases or not is_superseded):
             return record
-        if _supersedes_earlier_runs(record):
-            break
+        is_superseded |= _supersedes_earlier_runs(record)
     return None
 
 
@@ -208,7 +209,7 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
 
     An unfinished run is marked as ``continued`` if ``new`` completed a membership change, or if both runs concern the
     same node. Nodes that a recovery treats as permanently lost also count as its nodes. A recovery also takes over any
-    restore or recovery, and a restore takes over any restore.
+    restore or recovery, and a restore takes over any restore. No other run takes over one that has replaced data.
 
     There are two exceptions, in which an unfinished membership change must still be resumed. One is a recovery that
     only uses the copy on one of the change's nodes. The other is a repair of the change's new node.
@@ -226,10 +227,10 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
             nodes &= {record.node} if new.verb == PlanVerb.REPAIR and record.verb != PlanVerb.ADD else set()
         nodes.update(new.gone)
         is_related = not nodes.isdisjoint({record.node, record.spare})
+        is_taken_over = (is_related or _supersedes_earlier_runs(new)) and not record.replaced_databases
         if record.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            is_related |= new.verb in (PlanVerb.RECOVER, record.verb)
-        is_taken_over = record.is_open and (is_related or _supersedes_earlier_runs(new))
-        kept.append(replace(record, state=CONTINUED) if is_taken_over else record)
+            is_taken_over |= new.verb in (PlanVerb.RECOVER, record.verb)
+        kept.append(replace(record, state=CONTINUED) if record.is_open and is_taken_over else record)
     return (*kept, new)
 
 

@@ -193,8 +193,10 @@ def _plan_with_stop(facts: RecoveryFacts, loss: DatabaseLoss, order: str) -> Pla
     absent = _find_absent_hosts(view, facts.copies)
     cluster = replace(arrange_cluster(facts, [loss], source), dead=set(absent))
     hosts = tuple(node.address for node in cluster.members)
+    # The run has already backed up the old data, and it only renames the old files.
+    server_steps = [step for step in build_server_steps(facts, cluster, ()) if not isinstance(step, steps.Backup)]
     plan_steps = [
-        *map(_discard_old_cluster, build_server_steps(facts, cluster, ())),
+        *map(_discard_old_cluster, server_steps),
         *_drop_members(view, hosts, absent),
     ]
     notes = []

@@ -1,0 +1,28 @@
+"""A property test of restore and recover under a kill, pod changes, a tool that scales up, and a failed node.
+
+After the operator has followed the printed advice, there is one cluster, exit code 0 means restored, no write that
+followed the restore is lost, and no address is used twice. ``--ovn-seed`` selects other trials.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.restores.clusters import open_real_cluster, open_simulated_cluster
+from tests.support.restores.trial import run_trial
+from tests.support.truth.seeds import shift_by_seed
+
+pytestmark = pytest.mark.usefixtures("real_ovsdb")  # ovsdb-tool verifies the backups, also those of the simulator.
+SIMULATED_TRIALS, REAL_TRIALS = range(300), range(20)
+
+
+@pytest.mark.sampled("disturbed restores in the simulator", 12)
+@pytest.mark.parametrize("number", SIMULATED_TRIALS)
+def test_disturbed_restore_ends_correctly_in_simulator(number, tmp_path, pytestconfig):
+    run_trial(open_simulated_cluster, shift_by_seed(SIMULATED_TRIALS, pytestconfig)[number], tmp_path)
+
+
+@pytest.mark.sampled("disturbed restores on real servers", 1)
+@pytest.mark.parametrize("number", REAL_TRIALS)
+def test_disturbed_restore_ends_correctly_on_real_servers(number, tmp_path, pytestconfig):
+    run_trial(open_real_cluster, shift_by_seed(REAL_TRIALS, pytestconfig)[number], tmp_path)

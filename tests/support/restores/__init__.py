@@ -1,0 +1,1 @@
+"""Restores and recoveries that are disturbed at random points, on simulated and real servers."""

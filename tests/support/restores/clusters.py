@@ -1,0 +1,108 @@
+"""A lab with application pods that ``ovnswap`` commands reach through ``--backend kube``."""
+
+from __future__ import annotations
+
+import re
+from contextlib import closing, contextmanager
+
+from harness.cluster import CENTRAL, Database
+from harness.cluster.faults import Fault, FaultKind
+from harness.executors.kube import executor, node_directory
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.steps import nodes
+from harness.tape import Tape
+from tests.support.cli import ovnswap
+from tests.support.lab.kube_backend import CONTEXT
+from tests.support.lab.session import start_lab
+from tests.support.operations.operators import Operators
+from tests.support.operations.pod_ports import RealPodPorts, SimulatedPodPorts
+
+REAL_SPEED = 5.0
+
+
+class Cluster:
+    """``call`` runs a function while the lab's API server is idle, and ``run_command`` runs ovnswap."""
+
+    def __init__(self, lab, ports, folder, run_command, call=lambda action: action()):
+        self.lab, self.ports, self.folder, self.call = lab, ports, folder, call
+        self.nodes = lab.spec.node_names()
+        self.down = set()
+        self._run_command = run_command
+
+    def run(self, *arguments):
+        is_change = arguments[0] in ("apply", "resume", "abort")
+        return self._run_command(*map(str, arguments), *(("--yes", "--no-write-probe") if is_change else ()))
+
+    def sleep(self, seconds):
+        self.call(lambda: self.lab.sleep(seconds))
+
+    def wait(self, condition, reason):
+        return self.call(lambda: self.lab.wait(condition, 900, reason))
+
+    def inject(self, kind, node):
+        self.call(lambda: self.lab.inject(Fault(FaultKind(kind), (node,))))
+        if kind == "node-down":
+            self.down.add(node)
+        elif kind == "node-up":
+            self.down.discard(node)
+
+    def scale(self, replicas):
+        """Scale ovn-central as another client would, and return whether that changed it."""
+
+        def patch():
+            with self.lab.guard():
+                store, name = self.lab.kube.store, ("Deployment", "kube-system", CENTRAL)
+                before = store.get(*name)["spec"]["replicas"]
+                store.patch(*name, {"spec": {"replicas": replicas}})
+            return before != replicas
+
+        return self.call(patch)
+
+    def back_up(self, name="backups", database=Database.NB):
+        result = self.run("backup", "--backups", self.folder / name)
+        assert result.exit_code == 0, result.output
+        return next((self.folder / name).glob(f"*/*/{database.file}"))
+
+    def find_leaders(self, database=Database.NB):
+        """Return the leader of each cluster ID, according to the servers' own output."""
+        outputs = {node: self.lab.status_text(database, node).text for node in self.nodes if node not in self.down}
+        leaders = {node: text for node, text in outputs.items() if "\nRole: leader" in text}
+        return {re.search(r"Cluster ID: \w+ \((\S+)\)", text)[1]: node for node, text in leaders.items()}
+
+    def read_ports(self):
+        """Return the IP address of each pod's port on the leader, or None if there is no leader."""
+        try:
+            ports = self.ports.read_ports(next(iter(self.find_leaders().values())))
+        except (OSError, StopIteration):
+            return None
+        return {name.removesuffix(".default"): addresses.split()[1] for name, addresses in ports.items()}
+
+
+@contextmanager
+def open_simulated_cluster(spec, seed, folder, patch):
+    with closing(SimulatedExecutor(spec, Tape(seed=seed))) as lab:
+        operators = Operators(lab, folder, patch)
+        yield Cluster(lab, SimulatedPodPorts(operators), folder, operators.type)
+
+
+@contextmanager
+def open_real_cluster(spec, _seed, folder, patch):
+    """Yield a cluster of real servers. The executor's timeouts use the lab's faster clock."""
+    patch.setattr(node_directory, "RETRY_DELAY", 0.2)
+    patch.setattr(nodes, "PROPAGATION_DELAY", 0.2)
+    patch.setattr(executor, "POLL_INTERVAL", 0.4)
+    wait = executor.KubernetesExecutor.wait
+    patch.setattr(
+        executor.KubernetesExecutor,
+        "wait",
+        lambda self, condition, timeout, reason: wait(self, condition, timeout / REAL_SPEED, reason),
+    )
+    with start_lab(folder, spec, REAL_SPEED, "ovsdb") as lab:
+        named = {"BACKEND": "kube", "CONTEXT": CONTEXT, "ALLOW_CLUSTER": lab.server.cluster_uid()}
+        env = {f"OVNSWAP_{name}": value for name, value in named.items()} | {"XDG_STATE_HOME": str(folder)}
+
+        def run_command(*arguments):
+            return ovnswap(*arguments, "--kubeconfig", str(lab.kubeconfig), env=env)
+
+        call = lab.server.call_between_requests
+        yield Cluster(lab.cluster, call(lambda: RealPodPorts(lab.cluster)), folder, run_command, call)
