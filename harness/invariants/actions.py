@@ -10,7 +10,7 @@ MUTATING_METHODS = (
     *("kick", "move_leadership", "label_node", "annotate_pod", "scale", "set_env", "patch_rollout", "pause", "resume"),
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
-    *("restore_rows", "stage_backup"),
+    *("restore_rows", "stage_backup", "delete_ports"),
     *("set_election_timer", "save_election_timer"),
 )
 """The names of the executor methods that change the cluster and that the properties can check.
@@ -56,7 +56,7 @@ class OperatorAction:
             ", ".join(map(str, argument)) if isinstance(argument, tuple) else str(argument)
             for argument in self.arguments
         ]
-        if self.what == "restore_rows":  # Omit the transaction, which contains the rows.
+        if self.what in ("restore_rows", "delete_ports"):  # Omit the transaction, which contains the rows.
             texts.pop()
         if self.what == "remove_directory" and "".join(texts[1:]):  # Only some of the files are removed.
             return f"remove {texts[1]} on {texts[0]}"
