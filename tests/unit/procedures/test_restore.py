@@ -17,6 +17,7 @@ from harness.cluster._restore_scripts import NOT_SENT
 from harness.errors import BadInput, Inconclusive, Refused, StepFailed
 from harness.executor import Reply
 from harness.operations._restore_difference import with_comparison
+from harness.procedures._outage_notes import describe_outage
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.restore import restore
@@ -359,3 +360,26 @@ def test_restore_replaces_all_rows_through_executor_of_earlier_release(tmp_path)
     executor = EarlierExecutor(None)
     restore(view, str(backup), "nb").steps[2].act(ExecutorWrapper(executor), view)
     assert executor.now == backup
+
+
+@pytest.mark.parametrize(("probe_ms", "value"), [(5000, None), (90000, "90000"), (None, "MILLISECONDS")])
+def test_offline_plan_warns_if_restart_changes_probe_interval(backup_and_now, probe_ms, value):
+    view = replace(healthy(3).view(), northd_probe_ms=probe_ms)
+    notes = " ".join(restore(view, str(backup_and_now[0]), offline=True).notes)
+    assert re.findall(r"northd_probe_interval=(\w+)", notes) == ([value] if value else [])
+    assert "Argo CD" in notes
+    assert "Argo CD" not in " ".join(restore(view, str(backup_and_now[0])).notes)
+
+
+def test_outage_estimate_grows_with_backup():
+    assert "about 2 minutes" in describe_outage(Database.NB, 1000)
+    assert "about 7 minutes" in describe_outage(Database.NB, 300 << 20)
+
+
+def test_saved_online_plan_of_0_4_0_keeps_its_digest_and_warns_about_ports(backup_and_now):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    current = plan_with_difference(view, backup, now)
+    saved = replace(current, steps=(*current.steps[:3], current.steps[-1]))
+    plan = plan_with_difference(view, backup, now, saved=saved)
+    assert plan.digest == saved.digest
+    assert "duplicate addresses" in plan.notes[-1]
