@@ -59,7 +59,7 @@ def test_step_deletes_ports_that_restore_brings_back(operators, ports, tmp_path,
     assert ports.create_pod("web", "10.16.0.9")
     result = operators.type("apply", "restore", str(next(tmp_path.glob("saved/*/*/ovnnb_db.db"))), "--yes", *options)
     assert result.exit_code == 0, result.output
-    output = result.stdout + "\n".join(run_step(ports.lab).format_lines())
+    output = result.stdout
     assert "job.default" in output
     assert "web.default" in output
     assert list(ports.read_ports()) == ["steady.default"]
@@ -133,3 +133,7 @@ def test_verify_ignores_port_deleted_during_check(operators, ports):
 def test_verify_warns_if_ports_cannot_be_read(operators):
     operators.answer_ports = lambda *_: Reply(1, "connection refused")
     assert [check["verdict"] for check in verify_ports(operators)[1]] == ["warn"]
+
+
+def test_verify_accepts_simulated_lab_without_switches(operators):
+    assert [check["verdict"] for check in verify_ports(operators)[1]] == ["ok"]

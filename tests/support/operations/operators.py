@@ -69,8 +69,8 @@ class Operators:
     def __init__(self, lab: SimulatedExecutor, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.lab = lab
         self.rows = GlobalRows()
-        self.answer_ports: Callable[[str, bytes], Reply] = lambda _pod, _transaction: Reply(0, '[{"rows":[]}]')
-        """The handler of transactions on ports. nb has no switches unless ``pod_ports`` replaces it."""
+        self.answer_ports: Callable[[str, bytes], Reply] | None = None
+        """The handler of transactions on ports. nb has no switches unless ``pod_ports`` sets it."""
         self.state = folder / "state"
         self.opened: list[LabApi] = []
         self._monkeypatch = monkeypatch
@@ -92,7 +92,7 @@ class Operators:
 
     def _job(self, api: LabApi, place: pod_exec.ContainerRef, command: Sequence[str], *rest: Any) -> Any:
         """Run an exec command. Status queries bypass the emulated shell, which makes runs several times faster."""
-        if command[3:4] == ["ports"]:
+        if command[3:4] == ["ports"] and self.answer_ports is not None:
             reply = self.answer_ports(place.pod, rest[1])
         elif "transact" in command or "stopwatch/show" in command:
             reply = self.rows.answer(command)

@@ -37,6 +37,7 @@ from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unkn
 from harness.cluster import DATABASES, Database, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._row_difference import TRANSACTION_COMMENT
+from harness.cluster._switch_ports import SELECT_SWITCHES
 from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
@@ -67,6 +68,13 @@ def _find_probe_column(transaction: str) -> str:
 def _is_restore(transaction: str) -> bool:
     """Check whether ``transaction`` is the one with which ovnswap restores the rows of a backup."""
     return {"op": "comment", "comment": TRANSACTION_COMMENT} in json.loads(transaction)
+
+
+def _is_switch_query(args: list[str]) -> bool:
+    """Check whether these ovsdb-client arguments list the logical switches, which a simulated nb does not have."""
+    with suppress(ValueError, IndexError):
+        return args[0] == "transact" and json.loads(args[2]) == [Database.NB.schema, SELECT_SWITCHES]
+    return False
 
 
 class OvnTools:
@@ -133,6 +141,8 @@ class OvnTools:
         options, args = split_options(call.words)
         if args[:1] == ["wait"] and args[3:] == ["removed"]:
             return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
+        if _is_switch_query(args) and self._machine.server(Database.NB) is not None:
+            return call.write_lines(['[{"rows":[]}]'])
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
         column, row = "", "restored"
         with suppress(ValueError, LookupError, TypeError):
