@@ -21,7 +21,7 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
-from harness.cluster._copy_scripts import CONVERT, LOAD
+from harness.cluster._copy_scripts import CONVERT, LOAD, TIMER_OPTION
 from harness.cluster._quorum import QuorumReader
 from harness.cluster._restore_scripts import STAGE, TRANSACT
 from harness.cluster.chassis import delete_command
@@ -385,7 +385,9 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         standalone, new = path.with_suffix(".standalone"), path.with_suffix(".new")
         for leftover in (standalone, new):
             leftover.unlink(missing_ok=True)
-        timer = f"--election-timer={max(100, round(self.spec.election_timer_ms * self._clock.scale))}"
+        timer = self._run("sh", "-c", f'{TIMER_OPTION} timer_option "$1"', "sh", str(old)).text
+        if not timer.startswith("--"):
+            timer = f"--election-timer={max(100, round(self.spec.election_timer_ms * self._clock.scale))}"
         reply = self._convert(old, standalone)
         if reply.ok:
             address = machine.raft_address(database)
@@ -395,7 +397,9 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         cluster = self._run("ovsdb-tool", "db-cid", str(old)).text[:ID_DIGITS]
         backup = path.with_name(f"{path.name}{LAST_COPY}{cluster}-{time.time_ns()}")
         backup.hardlink_to(old)
-        machine.set_aside((database.header,) if old == path else (database.header, database.file))
+        if old != path and path.exists():  # A node without a file could bootstrap an empty cluster.
+            path.with_name(f"{path.name}.aside-{time.time_ns()}").hardlink_to(path)
+        machine.set_aside((database.header,))
         new.replace(path)
         standalone.unlink()
         return Reply(0, backup.name)

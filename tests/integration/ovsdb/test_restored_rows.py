@@ -163,6 +163,14 @@ def test_restore_of_sb_returns_chassis_and_bindings(network, tmp_path, offline):
     assert network.bindings() == bindings
 
 
+def test_offline_restore_keeps_election_timer(network, tmp_path):
+    lab, path = network.lab, tmp_path / "nb.backup"
+    network.back_up(path)
+    lab.send_command(NB, lab.view().leader(NB)[0], "cluster/change-election-timer", NB.schema, "1700")
+    run(lab, network.plan(path, offline=True))
+    assert "Election timer: 1700" in lab.send_command(NB, lab.view().leader(NB)[0], "cluster/status", NB.schema).text
+
+
 def test_restore_sends_transaction_that_exceeds_argument_limit(network, tmp_path):
     path, value = tmp_path / "nb.backup", "x" * (MAX_ARGUMENT_BYTES // 2)
     network.ctl(NB, " -- ".join(f"create Address_Set name=set{n} external_ids:k={value}" for n in range(3)))
