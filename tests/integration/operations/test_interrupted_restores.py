@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import re
 
 import pytest
 
@@ -81,7 +82,7 @@ def test_write_after_restore_survives_every_way_to_continue(cluster, options, ro
     journal = read_records(cluster)[-1]["journal"]
     commands = {"apply": ("apply", "restore", cluster.backup, *options), "journal": ("resume", journal)}
     run(cluster, *commands.get(route, (route,)))
-    run(cluster, "resume", journal, code=ExitCode.BAD_INPUT)
+    run(cluster, "resume", journal, code=ExitCode.USAGE)
     assert_finished(cluster)
 
 
@@ -125,6 +126,9 @@ def test_resume_finishes_without_backup_file_while_node_is_down(cluster, node, s
     assert_finished(cluster)
     cluster.inject("node-up", node)
     cluster.sleep(90)
+    if step_type is steps.SetOldAside:  # The node still has the old data, which only the operator may discard.
+        refusal = run(cluster, "apply", "add", node, "--accept-stall", code=ExitCode.REFUSED)
+        run(cluster, "apply", *re.search(r"aside: ovnswap plan (recover --copy \S+ --gone \S+)", refusal)[1].split())
     run(cluster, "apply", "add", node, "--accept-stall")
     assert_finished(cluster)
 
@@ -205,7 +209,9 @@ def test_transaction_with_unknown_outcome_is_neither_repeated_nor_called_done(cl
 
 
 def test_restore_changes_no_data_if_progress_cannot_be_recorded(cluster, monkeypatch):
-    result = restore_with_hook(cluster, steps.RestoreBackup, lambda: monkeypatch.setattr(LeaseLock, "_renew", id))
+    result = restore_with_hook(
+        cluster, steps.RestoreBackup, lambda: monkeypatch.setattr(LeaseLock, "_renew", lambda _: None)
+    )
     assert result.exit_code == ExitCode.NEEDS_ATTENTION
     assert not cluster.workload.is_restored()
 
@@ -234,10 +240,15 @@ def test_resumed_plan_and_summary_show_outage(cluster):
     ],
 )
 def test_record_of_0_4_0_resumes(cluster, step_type, step):
-    kill_restore(cluster, step_type, "--offline")
-    if step.startswith("7/"):  # That release bootstrapped before it set the other files aside.
-        (staged,) = (name for name in cluster.lab.files(A).names if name.startswith("ovnswap-restore"))
-        assert cluster.lab.found_cluster(Database.NB, A, staged).ok
+    def bootstrap_and_kill(_step, executor, _view):
+        (staged,) = (name for name in executor.files(A).names if name.startswith("ovnswap-restore"))
+        assert executor.found_cluster(Database.NB, A, staged).ok
+        raise Killed
+
+    with pytest.MonkeyPatch.context() as patch:
+        # That release bootstrapped before it set the other files aside.
+        patch.setattr(step_type, "act", bootstrap_and_kill if step.startswith("7/") else kill)
+        assert "Killed" in cluster.run("apply", "restore", cluster.backup, "--offline").stderr
     record = {
         key: value for key, value in read_records(cluster)[-1].items() if key not in (*NEW_FIELDS, "has_restarted")
     }

@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
+from harness.errors import WaitTimeout
 from harness.executors.kube import executor, node_directory
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import nodes
@@ -21,10 +22,10 @@ REAL_SPEED = 5.0
 
 
 class Cluster:
-    """``call`` runs a function while the lab's API server is idle, and ``run_command`` runs ovnswap."""
+    """A lab and its application pods. The function ``run_command`` runs ovnswap against it."""
 
-    def __init__(self, lab, ports, folder, run_command, call=lambda action: action()):
-        self.lab, self.ports, self.folder, self.call = lab, ports, folder, call
+    def __init__(self, lab, ports, folder, run_command):
+        self.lab, self.ports, self.folder = lab, ports, folder
         self.nodes = lab.spec.node_names()
         self.down = set()
         self._run_command = run_command
@@ -34,13 +35,18 @@ class Cluster:
         return self._run_command(*map(str, arguments), *(("--yes", "--no-write-probe") if is_change else ()))
 
     def sleep(self, seconds):
-        self.call(lambda: self.lab.sleep(seconds))
+        self.lab.sleep(seconds)
 
     def wait(self, condition, reason):
-        return self.call(lambda: self.lab.wait(condition, 900, reason))
+        try:
+            return self.lab.wait(condition, 600, reason)
+        except WaitTimeout as error:
+            pods = self.lab.view().pods_of(CENTRAL)
+            states = [(pod.node, pod.reason, pod.restarts, self.lab.previous_log(pod.name, 4).text) for pod in pods]
+            raise AssertionError(f"{error}; pods: {states}") from None
 
     def inject(self, kind, node):
-        self.call(lambda: self.lab.inject(Fault(FaultKind(kind), (node,))))
+        self.lab.inject(Fault(FaultKind(kind), (node,)))
         if kind == "node-down":
             self.down.add(node)
         elif kind == "node-up":
@@ -48,15 +54,11 @@ class Cluster:
 
     def scale(self, replicas):
         """Scale ovn-central as another client would, and return whether that changed it."""
-
-        def patch():
-            with self.lab.guard():
-                store, name = self.lab.kube.store, ("Deployment", "kube-system", CENTRAL)
-                before = store.get(*name)["spec"]["replicas"]
-                store.patch(*name, {"spec": {"replicas": replicas}})
-            return before != replicas
-
-        return self.call(patch)
+        with self.lab.guard():
+            store, name = self.lab.kube.store, ("Deployment", "kube-system", CENTRAL)
+            before = store.get(*name)["spec"]["replicas"]
+            store.patch(*name, {"spec": {"replicas": replicas}})
+        return before != replicas
 
     def back_up(self, name="backups", database=Database.NB):
         result = self.run("backup", "--backups", self.folder / name)
@@ -104,5 +106,4 @@ def open_real_cluster(spec, _seed, folder, patch):
         def run_command(*arguments):
             return ovnswap(*arguments, "--kubeconfig", str(lab.kubeconfig), env=env)
 
-        call = lab.server.call_between_requests
-        yield Cluster(lab.cluster, call(lambda: RealPodPorts(lab.cluster)), folder, run_command, call)
+        yield Cluster(lab.cluster, RealPodPorts(lab.cluster), folder, run_command)

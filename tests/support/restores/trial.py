@@ -64,7 +64,7 @@ class Trial(nullcontext):
             cluster.inject("node-up", node)
         cluster.sleep(60)
         workload.assert_one_cluster()
-        cluster.call(lambda: cluster.lab.delete_pods(CENTRAL))
+        cluster.lab.delete_pods(CENTRAL)
         cluster.sleep(60)
         assert workload.is_restored() == is_restored
         workload.assert_one_cluster()
@@ -151,7 +151,7 @@ class Trial(nullcontext):
             status = self._cluster.run("status")
             head = status.stdout.partition("\n\n")[0]
             print(f"$ ovnswap status\n{head}{status.stderr}")
-            if not re.search("ovnswap (resume|abort)", head) and self._cluster.call(self._cluster.read_ports):
+            if not re.search("ovnswap (resume|abort)", head) and self._cluster.read_ports():
                 return
             entries = parse_advice(status.stdout)
             if entries[0].text.startswith(("ovnswap resume", "ovnswap abort")):

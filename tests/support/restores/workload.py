@@ -31,7 +31,7 @@ class Workload:
         self._cluster.sleep(5)
 
     def _change_until_acknowledged(self, name):
-        if not self._cluster.call(lambda: self._toggle(name)):
+        if not self._toggle(name):
             self._cluster.wait(lambda: self._ports._synchronize(name), "an acknowledged write")
 
     def _toggle(self, name):
@@ -44,8 +44,8 @@ class Workload:
 
     def change_pod(self, name=""):
         name = name or f"web-{self._rng.randrange(1, 12)}"
-        was_restored = MARKER in (self._cluster.call(self._cluster.read_ports) or ())
-        if self._cluster.call(lambda: self._toggle(name)) and was_restored and name in self._ports.pods:
+        was_restored = MARKER in (self._cluster.read_ports() or ())
+        if self._toggle(name) and was_restored and name in self._ports.pods:
             self.written_after_restore[name] = self._ports.pods[name]
 
     def is_restored(self):
@@ -54,7 +54,7 @@ class Workload:
 
     def assert_one_cluster(self):
         for database in DATABASES:
-            leaders = self._cluster.call(lambda database=database: self._cluster.find_leaders(database))
+            leaders = self._cluster.find_leaders(database)
             assert len(leaders) <= 1, f"{database} is split: {leaders}"
 
     def assert_ports_match_pods(self):
