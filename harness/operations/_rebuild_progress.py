@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
+from harness.cluster._installed_cluster import InstalledCluster
 from harness.cluster._restore_records import UNKNOWN, find_unfinished_restore, has_changed_cluster
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, OFFLINE, ONLINE, RunRecord
@@ -14,7 +15,6 @@ from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import LabExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestoreBackup, StageBackup, Step
-from harness.procedures.steps._installed_cluster import InstalledCluster
 from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.util.quoting import quote_path

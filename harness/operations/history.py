@@ -24,6 +24,7 @@ from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
 from harness.runner import journal
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
+from harness.util.phrases import join_names
 from harness.util.quoting import clean, word
 
 if TYPE_CHECKING:
@@ -144,12 +145,27 @@ def _describe_stopped_change(
     central = view.workload(CENTRAL)
     can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
+    if not can_resume and (first := _advise_on_failed_nodes(record, view)):
+        all_nodes = tuple(node.name for node in view.nodes)
+        return IncompleteChange(f"{describe_run(record)}; {state}", "ovnswap resume", nodes=all_nodes, first=first)
     is_reversible = can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
     rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if is_reversible else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
     return IncompleteChange(
         f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
     )
+
+
+def _advise_on_failed_nodes(record: RunRecord, view: ClusterView) -> str:
+    """Return the advice for a recovery whose new cluster has lost quorum to a failed node, or else "".
+
+    The other findings would advise starting the remaining pods, whose files the recovery has set aside.
+    """
+    down = [node.name for node in view.labelled() if not node.ready]
+    if not (down and record.replaced_databases) or all(view.leader(database) for database in DATABASES):
+        return ""
+    gone = " ".join(f"--gone {word(name)}" for name in down)
+    return f"start {join_names(down)} again; if it is permanently lost: ovnswap apply recover {gone}"
 
 
 def _can_plan_continue(record: RunRecord, view: ClusterView, executor: KubernetesExecutor) -> bool:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, ClusterView
+from harness.cluster._installed_cluster import InstalledCluster
 from harness.cluster.gitops import describe_suspension
 from harness.errors import StepFailed
 from harness.executor import Executor
 from harness.procedures.steps import FoundCluster, Scale, SetOldAside, Step, StopCentral
-from harness.procedures.steps._installed_cluster import InstalledCluster
 from harness.util.tagged_text import find_tag
 
 

@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION
+from harness.cluster._installed_cluster import InstalledCluster
 from harness.cluster._restore_scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
@@ -26,6 +27,7 @@ from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
+from harness.util.tagged_text import tag
 
 POD_START_TIMEOUT = 90.0
 COMMAND_TIMEOUT = 30.0
@@ -80,7 +82,7 @@ sync -f . 2>/dev/null || sync
 # starts on the first node without a file bootstraps an empty cluster.
 # The script briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster
 # fails, and Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join
-# the lost members.
+# the lost members. The script prints the new cluster ID and the second name.
 BOOTSTRAP_SCRIPT = f"""set -- "$1" "$6" "$2" "$3" "$4" "$5" "$7"
 {TIMER_OPTION}{CHECK_CONVERSION}set -e
 old=$2 file=$3 header=$4 kept=$5 stamp=$6 new=$d/new
@@ -93,6 +95,7 @@ ovsdb-server --detach --no-chdir -vconsole:off -vsyslog:off --pidfile="$at/pid" 
 for _ in 1 2 3 4 5 6 7 8 9 10; do ovsdb-tool check-cluster "$new" 2>/dev/null && break || sleep 1; done
 ovs-appctl -T 10 -t "$at/ctl" exit
 ovsdb-tool check-cluster "$new"
+ovsdb-tool db-cid "$new"
 chown "$(stat -c %u:%g "$old")" "$new"
 ln "$old" "$file$kept$stamp"
 [ "$old" = "$file" ] || [ ! -e "$file" ] || ln "$file" "$file.aside-$stamp"
@@ -183,6 +186,9 @@ class NodeDirectories:
         why = "the new cluster may or may not have been created; the old file is preserved"
         arguments = database.file, database.header, LAST_COPY, self._timestamp(), source, address
         result = self._modify_files(node, operation, why, BOOTSTRAP_SCRIPT, *arguments, timeout=DATABASE_TIMEOUT)
+        if result.ok and len(words := result.stdout_text.split()) >= 2:
+            *_, cluster_id, kept_name = words
+            return Reply(0, tag(kept_name, InstalledCluster(database, cluster_id)))
         return Reply(0 if result.ok else result.code or 1, result.text)
 
     def stage_backup(self, node: str, database: Database, content: bytes, name: str) -> Reply:

@@ -12,12 +12,13 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
 from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
+from harness.cluster._installed_cluster import InstalledCluster
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
+from harness.errors import StepFailed
 from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps._installed_cluster import read_installed_cluster
 from harness.procedures.steps._restore import CompareBackup as CompareBackup  # noqa: PLC0414
 from harness.procedures.steps._restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
@@ -27,7 +28,7 @@ from harness.procedures.steps.nodes import is_node_ready
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import tag
+from harness.util.tagged_text import find_tag, tag
 
 
 def find_database_with_leader(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
@@ -220,7 +221,17 @@ class FoundCluster(Step):
         reply = executor.found_cluster(self.database, self.node, self.source)
         why = f"the copy is unchanged, and {CENTRAL} is stopped"
         self.accepted(reply, "fix this error, then rerun this command", why)
-        return Reply(0, tag(reply.text, read_installed_cluster(executor, self.database, self.node)))
+        return reply if find_tag(reply.text, InstalledCluster) else self._add_cluster_id(executor, reply)
+
+    def _add_cluster_id(self, executor: Executor, reply: Reply) -> Reply:
+        """Return ``reply`` with the ID of the new cluster, for a backend that does not report it."""
+        files = executor.files(self.node)
+        for copy in files.copies:
+            if copy.name == self.database.file:
+                return Reply(0, tag(reply.text, InstalledCluster(self.database, copy.cluster_id)))
+        if not files.is_known(self.database):
+            raise StepFailed(f"failed to read the new {self.database.file} on {self.node}", todo="rerun this command")
+        return Reply(0, f"{reply.text} (the new cluster ID is not verified, because this backend did not read it)")
 
     def impact(self, forecast: Forecast) -> Impact:
         alone = Standing((self.address,), frozenset())

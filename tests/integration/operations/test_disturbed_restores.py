@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.restores.clusters import open_real_cluster, open_simulated_cluster
+from tests.support.restores.clusters import needs_ovsdb_tool, open_real_cluster, open_simulated_cluster
 from tests.support.restores.trial import run_trial
 from tests.support.truth.seeds import shift_by_seed
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")  # ovsdb-tool verifies the backups, also those of the simulator.
+pytestmark = [pytest.mark.slow, needs_ovsdb_tool]
 SIMULATED_TRIALS, REAL_TRIALS = range(300), range(20)
 
 
@@ -22,6 +22,12 @@ def test_disturbed_restore_ends_correctly_in_simulator(number, tmp_path, pytestc
     run_trial(open_simulated_cluster, shift_by_seed(SIMULATED_TRIALS, pytestconfig)[number], tmp_path)
 
 
+@pytest.mark.parametrize("seed", [8, 1035])
+def test_disturbed_restore_ends_correctly_for_seeds_that_once_failed(seed, tmp_path):
+    run_trial(open_simulated_cluster, seed, tmp_path)
+
+
+@pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.sampled("disturbed restores on real servers", 1)
 @pytest.mark.parametrize("number", REAL_TRIALS)
 def test_disturbed_restore_ends_correctly_on_real_servers(number, tmp_path, pytestconfig):

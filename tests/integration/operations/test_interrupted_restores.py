@@ -18,10 +18,10 @@ from harness.executors.kube.lease import LeaseLock
 from harness.procedures import restore, steps
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.operators import LEASE, Killed
-from tests.support.restores.clusters import open_simulated_cluster
+from tests.support.restores.clusters import needs_ovsdb_tool, open_simulated_cluster
 from tests.support.restores.workload import Workload
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, needs_ovsdb_tool]
 SPEC = ClusterSpec(members=3, versions=RECENT)
 A, B, C = SPEC.node_names()
 NEW_FIELDS = ("backup_digest", "method", "old_cluster_id", "has_changed_files", "unconfirmed", "installed")
@@ -239,7 +239,8 @@ def test_resumed_plan_and_summary_show_outage(cluster):
         (steps.RemoveOutdatedPorts, "13/15 restart kube-ovn-controller"),
     ],
 )
-def test_record_of_0_4_0_resumes(cluster, step_type, step):
+@pytest.mark.parametrize("is_scaled_up", [False, True])
+def test_record_of_0_4_0_resumes(cluster, step_type, step, is_scaled_up):
     def bootstrap_and_kill(_step, executor, _view):
         (staged,) = (name for name in executor.files(A).names if name.startswith("ovnswap-restore"))
         assert executor.found_cluster(Database.NB, A, staged).ok
@@ -254,8 +255,16 @@ def test_record_of_0_4_0_resumes(cluster, step_type, step):
     }
     runs = json.dumps([record | {"step": step}])
     cluster.lab.kube.store.patch(*LEASE, {"metadata": {"annotations": {"ovnswap/runs": runs}}})
-    cluster.workload.change_pod("later")
-    run(cluster, "resume")
+    if is_scaled_up:
+        cluster.scale(3)
+        cluster.sleep(60)
+    if len(cluster.find_leaders()) < 2:
+        cluster.workload.change_pod("later")
+    if is_scaled_up and step.startswith("6/"):  # The record does not show whether the bootstrap has happened.
+        run(cluster, "resume", code=ExitCode.INCONCLUSIVE)
+        run(cluster, "apply", "restore", cluster.backup, "--offline")
+    else:
+        run(cluster, "resume")
     assert_finished(cluster)
 
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
+import shutil
 from contextlib import closing, contextmanager
+
+import pytest
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
@@ -19,6 +22,9 @@ from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import RealPodPorts, SimulatedPodPorts
 
 REAL_SPEED = 5.0
+
+needs_ovsdb_tool = pytest.mark.skipif(shutil.which("ovsdb-tool") is None, reason="ovsdb-tool is not installed")
+"""A restore verifies its backup with ovsdb-tool, also in the simulator."""
 
 
 class Cluster:

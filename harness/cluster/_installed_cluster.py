@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster import ClusterView, Database
-from harness.errors import StepFailed
-from harness.executor import Executor
+from harness.cluster.view import ClusterView, Database
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,13 +21,3 @@ class InstalledCluster:
             return ""
         served = leader[1].cluster_id or ""
         return f"{leader[0]} serves {self.database} cluster {served[:4]}, but the run installed {self.cluster_id[:4]}"
-
-
-def read_installed_cluster(executor: Executor, database: Database, node: str) -> InstalledCluster:
-    """Read the cluster ID of the file that was just created on ``node``. Raise :class:`StepFailed` on a failure."""
-    files = executor.files(f"{node}/{database.file}")
-    for copy in files.copies:
-        if copy.name == database.file:
-            return InstalledCluster(database, copy.cluster_id)
-    cause = "; ".join(map(str, files.problems)) or "the node does not respond, or a server has started"
-    raise StepFailed(f"failed to read the new {database.file} on {node}", why=cause, todo="ovnswap resume")
