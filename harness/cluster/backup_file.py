@@ -215,7 +215,8 @@ def check_readable(path: Path) -> None:
     try:
         metadata = path.stat()
         if not stat.S_ISREG(metadata.st_mode):
-            raise BadInput(f"{path} is not a regular file", todo="pass the path of a backup file")
+            example = f", such as {quote_path(path / Database.NB.file)}" if path.is_dir() else ""
+            raise BadInput(f"{path} is not a regular file", todo=f"pass the path of a backup file{example}")
         if metadata.st_size > MAX_BACKUP_BYTES:
             seen = f"{path} is too large for a backup: {metadata.st_size} bytes"
             why = f"the limit is {MAX_BACKUP_BYTES >> 30} GiB, because reading needs ten times the size in memory"

@@ -54,7 +54,7 @@ def preview_ports(plan: Plan, view: ClusterView, access: PortAccess) -> list[Che
         outdated = [suspect for suspect in suspects if suspect.is_outdated]
         in_doubt = [suspect for suspect in suspects if not suspect.is_outdated]
         counts = f"{count_noun(len(outdated), 'outdated port')} and {len(in_doubt)} in doubt"
-        warnings.append(f"the backup has {counts}. The run compares them with Kubernetes again after the restore")
+        warnings.append(f"the backup has {counts}. ovnswap apply checks them again; exports do not delete them")
         warnings += [*list_ports("to delete:", outdated), *list_ports("in doubt, to keep:", in_doubt)]
     checks = [Check(PORTS, WARN, warning) for warning in warnings]
     return checks or [Check(PORTS, OK, "no port in the backup contradicts Kubernetes")]

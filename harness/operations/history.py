@@ -19,6 +19,7 @@ from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
+from harness.procedures.advice_tags import NeedsAccess
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
@@ -26,6 +27,7 @@ from harness.runner import journal
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, word
+from harness.util.tagged_text import find_tag
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -137,8 +139,8 @@ def _describe_stopped_change(
         can_resume = _can_plan_continue(record, view, executor)
     except NothingToDo:  # The change has since been completed manually.
         return None
-    except OvnswapError:
-        can_resume = False
+    except OvnswapError as error:
+        can_resume = _needs_only_files(record, error.todo)
     # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
     # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
     # files without a helper pod, which ``resume`` creates.
@@ -154,6 +156,11 @@ def _describe_stopped_change(
     return IncompleteChange(
         f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
     )
+
+
+def _needs_only_files(record: RunRecord, advice: str) -> bool:
+    """Check whether ``advice`` asks for files that a resumed recovery reads by itself, in a helper pod."""
+    return record.verb == PlanVerb.RECOVER and find_tag(advice, NeedsAccess) is not None
 
 
 def _advise_on_failed_nodes(record: RunRecord, view: ClusterView) -> str:
@@ -174,8 +181,10 @@ def _can_plan_continue(record: RunRecord, view: ClusterView, executor: Kubernete
     # has the same preflight checks.
     build = build_reference_plan if procedure_option(record.procedure) else build_plan
     plan = build(PlanRequest.from_record(record), view, executor.files)
+    if plan.refusals:
+        return all(_needs_only_files(record, check.todo) for check in plan.refusals)
     timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
-    return not plan.refusals and not any(step.pending(view) for step in timed_out)
+    return not any(step.pending(view) for step in timed_out)
 
 
 def last_unfinished_run(work: LockedCluster) -> RunRecord:

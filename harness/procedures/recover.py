@@ -8,7 +8,7 @@ stuck in ``joining``.
 
 from __future__ import annotations
 
-from harness.cluster import ClusterView, Database
+from harness.cluster import CENTRAL, ClusterView, Database
 from harness.cluster._restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.procedure_names import PlanVerb
@@ -23,6 +23,8 @@ from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import create_plan
 from harness.procedures._recovery.plans import build_recovery_plan
 from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.steps import Scale
 
 __all__ = ["CopiesAhead", "DatabaseLoss", "recover"]
 
@@ -47,7 +49,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     except NothingToDo:
         if not replaced or earlier is None or earlier.verb != PlanVerb.RECOVER:
             raise
-        return add_final_steps(view, _plan_without_server_changes(view, earlier.node), replaced)
+        return add_final_steps(view, _plan_after_start(view, earlier.node), replaced)
     assert_no_newer_copy_is_discarded(facts, decision)
     plan = build_recovery_plan(facts, decision)
     if isinstance(decision, Refuse):
@@ -58,7 +60,10 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     return add_stop_notes(view, add_final_steps(view, plan, replaced))
 
 
-def _plan_without_server_changes(view: ClusterView, copy: str) -> Plan:
-    """Return an empty plan for a recovery from ``copy`` that was interrupted after it had started the servers."""
+def _plan_after_start(view: ClusterView, copy: str) -> Plan:
+    """Return the plan for a recovery from ``copy`` that was interrupted after it had started the servers."""
     node = view.node(CopyChoice(copy).node) or view.nodes[0]
-    return create_plan(node, (), "the databases are already recovered, so only their clients are updated")
+    # If a node failed before its pod was added, a later restart could place a member's pod on that node instead.
+    labeled = len(view.labelled())
+    scale = [Scale(CENTRAL, labeled)] if lookup.require_central(view).replicas < labeled <= len(view.node_ips) else []
+    return create_plan(node, scale, "the databases are already recovered, so only their clients are updated")

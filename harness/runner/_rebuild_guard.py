@@ -10,6 +10,8 @@ from harness.executor import Executor
 from harness.procedures.steps import FoundCluster, Scale, SetOldAside, Step, StopCentral
 from harness.util.tagged_text import find_tag
 
+_PATCH_SECONDS = 10.0
+
 
 class RebuildGuard:
     """The checks around the steps of one run. They raise :class:`StepFailed`."""
@@ -25,6 +27,11 @@ class RebuildGuard:
             _require_stopped(view, f"before step {step.title!r}")
         elif not self._is_stopped:
             self._require_installed_clusters(view)
+
+    def check_waiting(self, step: Step, view: ClusterView, seconds: float) -> None:
+        """Check the cluster while ``step`` has been waiting for ``seconds``. The first views can predate its patch."""
+        if isinstance(step, StopCentral) and seconds >= _PATCH_SECONDS:
+            _require_stopped(view, f"during step {step.title!r}")
 
     def check_after(self, step: Step, reply: str) -> None:
         """Check the cluster after ``step`` has finished with ``reply``, or was skipped."""

@@ -316,7 +316,8 @@ class Runner:
         raise StepFailed(remaining.seen, why=remaining.why, todo=todo)
 
     def _await_completion(self, number: int, step: Step) -> None:
-        last, single_cluster_at = "", self._executor.now()
+        started = self._executor.now()
+        last, single_cluster_at = "", started
 
         def done() -> bool:
             nonlocal last, single_cluster_at
@@ -324,6 +325,7 @@ class Runner:
             if (waiting := step.pending(view)) is not None:
                 if waiting != last:
                     self._report_progress("waiting", number, step, waiting)
+                self._rebuild_guard.check_waiting(step, view, view.at - started)
                 step.tend(self._executor, view)
                 leaders = (pair for db in DATABASES for pair in view.leaders(db) if self._cluster_ids)
                 if not (new := [name for name, status in leaders if status.cluster_id not in self._cluster_ids]):
@@ -363,6 +365,8 @@ class Runner:
         target_addresses = [target.address for target in (self._plan.old, self._plan.new) if target is not None]
         with suppress(OvnswapError):
             view = self._executor.view()
+            if self._plan.verb == PlanVerb.RESTORE and not all(map(view.leader, DATABASES)):
+                return DEFAULT_RESUME_ADVICE  # A recovery, which the findings suggest, would keep the old data.
             for finding in blocking_findings(view, target_addresses):
                 fix = RemedyFinder(view, lambda _node: None).add_remedy(finding.check).one_line_fix
                 return f"{fix}; then rerun this command to resume"

@@ -13,7 +13,6 @@ from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.options.common import FILE, cluster_options, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, print_message, write
-from harness.cluster.run_record import DONE
 from harness.errors import BadInput, parsing_file
 from harness.operations import connection
 from harness.operations.history import last_record, read_events
@@ -102,7 +101,7 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
                 "  " + clean(", ".join(filter(None, (record.began, origin, "in a lab" * is_lab_run(record.run_id)))))
             ]
         write("\n".join(lines), path)
-        unfinished = [record for record in records if record.state != DONE and record.run_id.startswith("kube-")]
+        unfinished = [record for record in records if record.is_open and record.run_id.startswith("kube-")]
         if unfinished and not options.kube_context:
             print_message(
                 "note: an unfinished run may have been completed from another machine; add --context NAME to check"

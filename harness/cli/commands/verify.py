@@ -18,7 +18,7 @@ from harness.cluster._backup_loading import has_ovsdb_tool, read_records
 from harness.cluster._backup_repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, RunRecord
+from harness.cluster.run_record import ABORTED, CONTINUED, DONE, RunRecord
 from harness.errors import BadInput, ExitCode
 from harness.operations import connection
 from harness.operations._backup_files import verify_backups
@@ -88,9 +88,14 @@ def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:
     with cluster.open_cluster(options) as executor:
         view, files = inspect_cluster(executor, options.accepted)
         runs = connection.read_lock(executor)[1]
-        last = runs[-1] if runs else None
+        last = next((run for run in reversed(runs) if run.state not in (ABORTED, CONTINUED)), None)
+        if view.unfinished_run is not None and view.unfinished_run.replaced_databases:
+            last = view.unfinished_run
         if last is None:
-            checks = [Check("RUN", OK, "no runs are recorded in this cluster"), *diagnose(view, files)]
+            checks = [
+                Check("RUN", OK, "no run is unfinished" if runs else "no runs are recorded in this cluster"),
+                *diagnose(view, files),
+            ]
         elif last.state == DONE:
             members = _check_members(view, last) if last.verb in MEMBERSHIP_VERBS else []
             checks = [*members, *diagnose(view, files), *_check_backups(view, last)]

@@ -59,7 +59,9 @@ def _plan_offline(facts: RecoveryFacts, record: RunRecord, target: Node, *, acce
             _require_no_newer_writes(view, record)
         staged = _find_staged_backup(facts, record)
         order = f"bootstrap {database} from the backup that the run has copied to {staged.node}"
-        return _plan_with_stop(facts, DatabaseLoss(database, (staged,), (), 0, 1, is_lost=True), order)
+        plan = _plan_with_stop(facts, DatabaseLoss(database, (staged,), (), 0, 1, is_lost=True), order)
+        notes = (f"all writes to {database} that are newer than the backup will be lost", *plan.notes)
+        return replace(plan, steps=(*_back_up_old_cluster(facts, database), *plan.steps), notes=notes)
     servers = dict(copies[0].members)
     left, needed = sum(copy.server_id in servers for copy in copies), health.majority(len(servers))
     loss = DatabaseLoss(database, copies, (), left, needed, is_lost=left < needed)
@@ -69,6 +71,17 @@ def _plan_offline(facts: RecoveryFacts, record: RunRecord, target: Node, *, acce
     if is_stopped(view) or _has_other_cluster(facts, copies[0]):
         return _plan_with_stop(facts, loss, order)
     return create_plan(target, _wait_for_members(view), order)
+
+
+def _back_up_old_cluster(facts: RecoveryFacts, database: Database) -> list[Step]:
+    """Return a backup of the writes that the old cluster has accepted, if another tool has started it again."""
+    leader = facts.view.leader(database)
+    if leader is None or is_stopped(facts.view):
+        return []
+    members = [node for node, status in facts.view.statuses(database) if status.has_leader and node in facts.files]
+    # A backup needs the server's file, which the run may have set aside just after the server had opened it.
+    sources = [node for node in members if database.file in (facts.files[node].names or ())]
+    return [steps.Backup(database, node) for node in sources[:1]]
 
 
 def _wait_for_members(view: ClusterView) -> list[Step]:
@@ -193,16 +206,18 @@ def _plan_with_stop(facts: RecoveryFacts, loss: DatabaseLoss, order: str) -> Pla
     absent = _find_absent_hosts(view, facts.copies)
     cluster = replace(arrange_cluster(facts, [loss], source), dead=set(absent))
     hosts = tuple(node.address for node in cluster.members)
-    # The run has already backed up the old data, and it only renames the old files.
+    # A recovery would also back up servers whose files the restore has already set aside.
     server_steps = [step for step in build_server_steps(facts, cluster, ()) if not isinstance(step, steps.Backup)]
     plan_steps = [
         *map(_discard_old_cluster, server_steps),
         *_drop_members(view, hosts, absent),
     ]
     notes = []
+    if not is_stopped(view):
+        notes.append(f"{CENTRAL} is running again, so the plan stops it once more, which makes nb and sb unavailable")
     if absent:
         names = join_names(map(view.name_at, absent))
-        notes.append(f"the plan removes {names} from {CENTRAL}. Afterwards, add a member: ovnswap plan add NODE")
+        notes.append(f"the plan removes the members that were not Ready ({names}). To add one: ovnswap plan add NODE")
     return create_plan(source, plan_steps, order, notes, check_installation(view, hosts))
 
 

@@ -22,7 +22,7 @@ def test_disturbed_restore_ends_correctly_in_simulator(number, tmp_path, pytestc
     run_trial(open_simulated_cluster, shift_by_seed(SIMULATED_TRIALS, pytestconfig)[number], tmp_path)
 
 
-@pytest.mark.parametrize("seed", [8, 1035])
+@pytest.mark.parametrize("seed", [8, 1035, 1177, 1178, 2004])
 def test_disturbed_restore_ends_correctly_for_seeds_that_once_failed(seed, tmp_path):
     run_trial(open_simulated_cluster, seed, tmp_path)
 

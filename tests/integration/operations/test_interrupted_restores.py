@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import re
+from pathlib import Path
 
 import pytest
 
@@ -156,6 +157,14 @@ def test_restore_stops_if_another_tool_scales_up(cluster, step_type):
     assert_finished(cluster)
 
 
+def test_resume_backs_up_writes_of_old_cluster_that_another_tool_started(cluster):
+    restore_with_hook(cluster, steps.SetOldAside, lambda: cluster.scale(3) and cluster.sleep(40), "--offline")
+    cluster.workload.change_pod("meanwhile")
+    assert "will be lost" in run(cluster, "resume")
+    (backup,) = read_records(cluster)[-1]["backups"]
+    assert "meanwhile" in Path(backup).read_text()
+
+
 def test_other_changes_are_refused_during_outage_of_restore(cluster):
     other = cluster.back_up("other")
     kill_restore(cluster, steps.FoundCluster, "--offline")
@@ -179,6 +188,7 @@ def test_resume_refuses_other_backup_and_abort_closes_unstarted_restore(cluster)
     run(cluster, "abort")
     assert read_records(cluster)[-1]["state"] == "aborted"
     assert not cluster.workload.is_restored()
+    run(cluster, "verify")
     run(cluster, "check", "stop", B, "--quick")
 
 
