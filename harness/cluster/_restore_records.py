@@ -44,7 +44,7 @@ def _derive_progress(record: RunRecord, view: ClusterView) -> RunRecord:
     match = re.match(r"(\d{1,4})(?:/(\d{1,4}))? ?(.*)", record.step)
     number, total, title = (int(match[1]), int(match[2] or 0), match[3]) if match else (0, 0, "")
     database, is_online = (record.spare,), 0 < total <= _MAX_ONLINE_STEPS
-    is_early = number < _TRANSACTION_STEP or title.startswith(_BEFORE_CHANGE)
+    is_early = title.startswith(_BEFORE_CHANGE) if title else number < _TRANSACTION_STEP
     is_late = bool(title) and not is_early and not title.startswith((*_WHILE_STOPPED, *_TRANSACTION))
     offline = replace(record, method=OFFLINE, has_changed_files=True, unconfirmed=database)
     if is_late and not is_online:

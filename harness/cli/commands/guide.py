@@ -22,9 +22,10 @@ from harness.cli.output import print_message
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.run_record import DONE, STOPPED, utc_now
+from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply as operate
+from harness.operations._rebuild_progress import add_initial_progress
 from harness.operations._start_checks import add_start_checks
 from harness.operations.apply import check_release
 from harness.operations.execution import create_run_record
@@ -32,7 +33,7 @@ from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
-from harness.procedures.steps import ClearFiles, Problem, RollNextPod, SetAside, Step
+from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, SetAside, Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._check_commands import move_leader_off
 from harness.report._port_text import format_port_lines
@@ -104,6 +105,8 @@ class _Walkthrough:
     def run(self, options: RunOptions) -> None:
         """Guide the operator until the last step is done or the operator quits."""
         view, files = self.read_cluster()
+        if self.locked is not None:
+            view = replace_fields(view, unfinished_run=unfinished(self.locked.lock.runs))
         uid = self.locked.executor.installation.uid if self.locked is not None else ""
         fingerprint = self.saved.bound if self.saved is not None else None
         if fingerprint is not None and (mismatch := fingerprint.describe_difference(view, uid)):
@@ -144,6 +147,8 @@ class _Walkthrough:
             yield lambda _number, _step: None
             return
         lock, record = self.locked.lock, create_run_record(parsed_options.settings("kube"), plan, view)
+        if not any(isinstance(step, CompareBackup) for step in plan.steps):  # A new restore is tracked by its steps.
+            record = add_initial_progress(record, plan, view, is_resumed=False)
         started: list[tuple[int, Step]] = []
 
         def note(number: int, step: Step) -> None:

@@ -87,6 +87,15 @@ def test_write_after_restore_survives_every_way_to_continue(cluster, options, ro
     assert_finished(cluster)
 
 
+def test_guide_continues_restore_and_keeps_its_progress(cluster):
+    kill_restore(cluster, steps.RemoveOutdatedPorts)
+    cluster.workload.change_pod("later")
+    assert "delete outdated ports" in run(cluster, "guide", "restore", cluster.backup)  # The operator quits here.
+    assert read_records(cluster)[-1]["installed"]
+    run(cluster, "resume")
+    assert_finished(cluster)
+
+
 def test_workload_detects_second_restore(cluster, monkeypatch):
     kill_restore(cluster, steps.RestartWriter)
     cluster.workload.change_pod("later")
