@@ -208,7 +208,8 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
-    _require_no_restore_outage(wanted, view)
+    if wanted.given is None:
+        _require_no_restore_outage(wanted, view)
     if wanted.given is None and _has_lost_old_node(wanted, view):
         return _plan_by_address(wanted, view, look)
     if is_python_procedure(wanted.procedure):

@@ -431,7 +431,7 @@ class RemoveDirectory(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
-        return self.accepted(executor.remove_directory(self.node), f"remove the files on {self.node} manually")
+        return executor.remove_directory(self.node)
 
 
 @dataclass(frozen=True)
@@ -455,5 +455,5 @@ class CheckDirectory(Step):
         require_node_arguments(self, view)
         names = executor.files(self.node).names or ()
         if any(database.file in names for database in Database):
-            return self.accepted(executor.remove_directory(self.node), f"remove the files on {self.node} manually")
+            return executor.remove_directory(self.node)
         return Reply(0, "no database file found")

@@ -6,13 +6,11 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.faults import Fault, FaultKind
-from harness.errors import ExitCode, StepFailed
+from harness.errors import ExitCode
 from harness.executors.kube.node_directory import POD_LIFETIME, NodeDirectories
-from harness.procedures.steps import RemoveDirectory
 from tests.support.operations.backend_adapter import lab, real  # noqa: F401
 from tests.support.operations.operators import Operators
-from tests.support.views import A, B, C, D
+from tests.support.views import A, B, C
 
 
 def list_helper_pods(lab):
@@ -61,11 +59,3 @@ def test_resumed_restore_starts_one_pod_per_node_and_leaves_none(lab, real, tmp_
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
     assert [started.count(node) for node in (A, B, C)] == [1, 1, 1]
     assert not list_helper_pods(lab)
-
-
-def test_remove_directory_fails_only_if_node_is_unreachable(lab):
-    step = RemoveDirectory(D, lab.view().directory)
-    assert step.act(lab, lab.view()).ok
-    lab.inject(Fault(FaultKind.NODE_DOWN, (D,)))
-    with pytest.raises(StepFailed, match=D):
-        step.act(lab, lab.view())

@@ -81,6 +81,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "found_cluster": (Database.NB, "n1"),
     "restore": (Database.NB, "n1", Path(__file__)),
     "restore_rows": (Database.NB, "n1", b"[]"),
+    "delete_ports": ("n1", b"[]"),
     "stage_backup": (Database.NB, "n1", Path(__file__), "staged"),
     "reset_agents": (),
     "remove_chassis": ("n1",),

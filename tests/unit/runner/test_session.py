@@ -39,6 +39,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         *names[names.index("kick") : names.index("wait")],
         *methods(NodeCommands),
         *methods(BackupRestores),
+        "delete_ports",
         *methods(ElectionTimers),
     } - HARMLESS
     intercepted: list[str] = []
