@@ -5,8 +5,8 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -15,11 +15,11 @@ from harness.cluster._explanation import Explanation
 from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import StepEvent
-from harness.cluster.faults import Fault, FaultKind, FaultPlan
+from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.spec import ClusterSpec
-from harness.errors import NothingToDo
+from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violation
 from harness.procedures._node_stop import check_live_stop
@@ -237,7 +237,10 @@ def swap_with_faults(
 
     A procedure may stop because of a fault. It is then resumed as ``ovnswap resume`` would do it: ``create_plan`` is
     called again with the current state of the cluster. The runner's error is raised if the run still stops after
-    ``MAX_RESUMES`` tries. ``faults`` must end each lasting fault, because the cluster has to become healthy again.
+    ``MAX_RESUMES`` tries.
+
+    If ``faults`` does not end a lasting fault, such as a power loss, that fault is ended before the last try. On a
+    member, it is also ended once the run has finished.
     """
     __tracebackhide__ = True
     view = executor.view()
@@ -245,7 +248,8 @@ def swap_with_faults(
     if not 1 <= from_step <= len(plan.steps):
         raise ValueError(f"from_step must be between 1 and {len(plan.steps)}, the length of the plan, not {from_step}")
     session = ScenarioExecutor(executor, plan, own)
-    faulty = {name for timed in faults.faults for name in timed.fault.nodes}
+    injected = [timed.fault for timed in faults.faults]
+    faulty = {name for fault in injected for name in fault.nodes}
     last_fault_at: float | None = None
 
     def arm_faults(progress: Progress) -> None:
@@ -260,11 +264,13 @@ def swap_with_faults(
         attempt = session.attempt(plan, watch=arm_faults)
         if last_fault_at is None:  # The run stopped before any fault, so resuming it would hide a bug.
             return attempt
-        for _ in range(MAX_RESUMES):
+        for number in range(1, MAX_RESUMES + 1):
             if attempt.error is None:
                 break
             session.ended(attempt.outcome, attempt.reason)
             session.sleep(max(RESUME_DELAY, last_fault_at - executor.now()))
+            if number == MAX_RESUMES:
+                _end_faults(session, injected)
             try:
                 remaining = create_plan(executor.view())
             except NothingToDo:
@@ -273,12 +279,28 @@ def swap_with_faults(
         # A fault may be due after the plan has finished, so wait for the last fault and for the recovery from it.
         if attempt.error is None:
             session.sleep(last_fault_at + executor.timing.poll - executor.now())
+            members = {node.name for node in executor.view().labelled()}
+            _end_faults(session, (fault for fault in injected if members.intersection(fault.nodes)))
             session.wait(
                 lambda: _has_recovered(session.view()), HEALTHY_TIMEOUT, "the cluster to recover from the faults"
             )
         return attempt
 
     return _observe(session, plan, run_and_resume, settle=True)
+
+
+def _end_faults(session: ScenarioExecutor, faults: Iterable[Fault]) -> None:
+    """End those ``faults`` that are still active, and give the cluster time to recover from them."""
+    endings = [(FAULT_PROPERTIES[fault.kind].ended_by, fault.nodes) for fault in faults]
+    was_active = False
+    for kind in CLEARING_FAULTS:
+        for ending, nodes in endings:
+            if ending is kind:
+                was_active |= session.inject(Fault(kind, () if kind is FaultKind.HEAL else nodes))
+    if was_active:
+        session.sleep(RESUME_DELAY)
+        with suppress(WaitTimeout):  # An incomplete change can keep the cluster unhealthy.
+            session.wait(lambda: _has_recovered(session.view()), HEALTHY_TIMEOUT, "the end of the faults")
 
 
 def _observe(session: ScenarioExecutor, plan: Plan, run: Callable[[], AttemptResult], settle: bool) -> Outcome:

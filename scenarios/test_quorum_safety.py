@@ -27,7 +27,7 @@ from hypothesis import assume, example, given, note
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, ClusterView, Fault, FaultKind, Plan, Tape, scenario
-from harness.cluster import DATABASES, Versions, health
+from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.faults import FaultPlan, TimedFault
 from harness.executor import LabExecutor
 from harness.invariants import Invariant
@@ -110,6 +110,10 @@ class ProcedureKeepsQuorum(Invariant):
                 self.report_violation(f"{database}: only {len(available)} of {len(voters)} voters are available")
 
 
+NORTHD_BACKOFF = 24.0
+"""The seconds for which ovn-northd's reconnection back-off can delay sb after a leader change."""
+
+
 def restore_missing_pods(cluster: LabExecutor, view: ClusterView) -> None:
     """Run the commands that a refused plan suggests if a member on a running node has no pod.
 
@@ -128,9 +132,10 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
     plan = create_plan(view)
     if fault is None:
         outcome = scenario.swap(cluster, plan)
-        # Without a fault, quorum must never be lost, and no write may wait longer than one leader election.
+        # Without a fault, quorum must never be lost, and no write to nb may wait longer than one leader election.
         scenario.assert_quorum_never_lost(outcome)
-        assert outcome.stall() <= cluster.timing.election
+        assert outcome.stall(Database.NB) <= cluster.timing.election
+        assert outcome.stall(Database.SB) <= cluster.timing.election + NORTHD_BACKOFF
     else:
         running_nodes = [node.name for node in view.nodes if node.ready]
         node, step = running_nodes[fault.node % len(running_nodes)], fault.step % len(plan.steps)

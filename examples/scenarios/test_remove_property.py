@@ -8,6 +8,7 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, Tape, scenario
+from harness.cluster import DATABASES
 from harness.cluster.spec import TODAY
 from runbooks import ours
 
@@ -35,3 +36,5 @@ def test_remove_never_loses_quorum(ovn, members, role, compatibility, seed):
 
         scenario.assert_quorum_never_lost(outcome)
         scenario.assert_end(outcome)
+        for database in DATABASES:  # New pods wait for both databases.
+            assert outcome.stall(database) <= 30, f"{database} stalled"

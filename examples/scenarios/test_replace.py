@@ -4,6 +4,7 @@
 """
 
 from harness import scenario
+from harness.cluster import DATABASES
 from harness.cluster.spec import TODAY
 from runbooks import replacement
 
@@ -17,3 +18,5 @@ def test_replace_keeps_quorum_and_every_write(ovn):
 
     scenario.assert_quorum_never_lost(outcome)
     scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.
+    for database in DATABASES:  # New pods wait for both databases.
+        assert outcome.stall(database) <= 30, f"{database} stalled"

@@ -270,6 +270,7 @@ class ObservedExecutor(ExecutorWrapper):
         """Run ``plan`` once, and return the result or the error as an :class:`AttemptResult`."""
         trace = self.observer.trace if self._actor == OPERATOR else None
         if trace is not None:
+            trace.record_plan(plan)
             watch = trace.start_attempt(watch)
         if self._actor == OPERATOR and plan.procedure != ProcedureName.GUARDED:
             watch = partial(self._allow_reaction_time, watch)

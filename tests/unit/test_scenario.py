@@ -8,7 +8,7 @@ from dataclasses import replace
 import execnet
 import pytest
 
-from harness import Tape, executors, scenario
+from harness import OvnswapError, Tape, executors, resumable, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
@@ -75,6 +75,34 @@ def test_scenario_resumes_run_that_injected_fault_has_stopped() -> None:
     assert len(plans) == 2
     scenario.assert_end(outcome)
     assert [run.conditions for run in log.runs] == [RunConditions.FAULTS]
+
+
+@pytest.mark.parametrize(("kind", "after"), [(FaultKind.NODE_DOWN, 3), (FaultKind.PARTITION, 400)])
+def test_scenario_ends_lasting_fault_of_member(kind, after) -> None:
+    faults = FaultPlan((TimedFault(after, Fault(kind, ("kube-ovn-control-plane2",))),))
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        scenario.assert_end(scenario.swap_with_faults(lab, lambda view: guarded.remove(view, OLD_NODE), faults))
+
+
+def test_scenario_leaves_removed_node_down() -> None:
+    faults = FaultPlan((TimedFault(400, Fault(FaultKind.NODE_DOWN, (OLD_NODE,))),))
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        scenario.swap_with_faults(lab, lambda view: guarded.remove(view, OLD_NODE), faults)
+        assert [fault.kind for _, fault, _ in lab.fired()] == [FaultKind.NODE_DOWN]
+
+
+def remove_with_own_step(view, node):
+    plan = guarded.remove(view, node)
+    return replace(plan, steps=(steps.Sleep(1), *plan.steps))
+
+
+@pytest.mark.parametrize("procedure", [guarded.remove, remove_with_own_step, resumable(remove_with_own_step)])
+def test_failure_suggests_resumable_only_for_own_steps_without_handover(procedure, monkeypatch) -> None:
+    monkeypatch.setattr(scenario, "_end_faults", lambda *_: None)
+    faults = FaultPlan((TimedFault(3, Fault(FaultKind.NODE_DOWN, ("kube-ovn-control-plane2",))),))
+    with closing(executors.create("sim", ClusterSpec())) as lab, pytest.raises(OvnswapError) as failure:
+        scenario.swap_with_faults(lab, lambda view: procedure(view, OLD_NODE), faults)
+    assert ("@resumable" in "".join(failure.value.__notes__)) == (procedure is remove_with_own_step)
 
 
 @pytest.mark.parametrize("step", [0, 99])

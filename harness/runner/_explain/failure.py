@@ -157,7 +157,10 @@ class FailureExplainer:
             is_clearing = last is not None and isinstance(last.step, ClearFiles) and last.step.address == self._joining
             has_joined = any(self._joining in sample.members for sample in self._samples)
             remedy = remedies.KEEP_NEW_FILES if is_clearing and has_joined else remedies.RESUME_AFTER_FAULT
-            cause = replace(cause, events=(*faults, *cause.events), remedy=remedy)
+            # Both remedies suggest a handover, which cannot help if the guarded steps have stopped too.
+            cause = replace(
+                cause, events=(*faults, *cause.events), remedy=remedy if self._trace.lacks_handover else None
+            )
         return self._add_stops(self._assemble("", cause), since=stop.at)
 
     def _explain_end_state(self, problem: str) -> Explanation:

@@ -9,6 +9,7 @@ from harness.cluster import ClusterView
 from harness.cluster._explanation import StepReference
 from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
+from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.steps import Step
 from harness.runner._explain.stalls import find_unlisted_leader
 from harness.runner.runner import Progress, ProgressCallback
@@ -72,7 +73,17 @@ class RunTrace:
         self.has_finished = False
         self._next_leader_check = started
         self._attempt = -1
+        self._has_own_steps = self._was_handed_over = False
         self._step: StartedStep | None = None
+
+    @property
+    def lacks_handover(self) -> bool:
+        """Whether a user's code created steps, and the guarded procedure never took over from it."""
+        return self._has_own_steps and not self._was_handed_over
+
+    def record_plan(self, plan: Plan) -> None:
+        self._has_own_steps |= is_python_procedure(plan.procedure) or any(step.origin for step in plan.steps)
+        self._was_handed_over |= plan.handover is not None
 
     def start_attempt(self, watch: ProgressCallback | None) -> ProgressCallback:
         """Return the runner's callback for a new attempt. It notes the current step, and then calls ``watch``."""
