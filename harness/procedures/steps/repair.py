@@ -54,8 +54,6 @@ def find_healthy_server(view: ClusterView, database: Database, host: str) -> Mem
         return None
     if status.is_leader and any(status == rival for _, rival in health.rival_leaders(view, database)):
         return None
-    if _is_member_of_larger_cluster(view, database, status):
-        return None
     adding = {joining.sid4 for joining in leader[1].adding} | {entry.sid4 for entry in leader[1].servers if entry.phase}
     if status.server_id[:4] in adding:
         return status
@@ -63,15 +61,16 @@ def find_healthy_server(view: ClusterView, database: Database, host: str) -> Mem
     return status if is_configured and status.is_member and status.has_leader else None
 
 
-def _is_member_of_larger_cluster(view: ClusterView, database: Database, status: MemberStatus) -> bool:
-    """Check whether a server is alone in its cluster, while the servers of another cluster list its host.
+def _runs_alone(view: ClusterView, database: Database, host: str) -> bool:
+    """Check whether the server at ``host`` is the only member of its cluster, although NODE_IPS lists other hosts.
 
-    While the original leader restarts, a cluster that a wiped node has bootstrapped can appear to be the main one.
+    While the other members restart, a cluster that a wiped node has bootstrapped appears to be the main one.
     """
-    if len(status.servers) > 1 or not status.is_leader:
-        return False
-    others = (other for _, other in view.statuses(database) if other.cluster_id not in (None, status.cluster_id))
-    return any(other.entry_at(host_of(status.address)) for other in others)
+    return health.member_hosts(view, database) == (host,) and len(view.node_ips) > 1
+
+
+def _has_rejoined(view: ClusterView, database: Database, host: str) -> bool:
+    return find_healthy_server(view, database, host) is not None and not _runs_alone(view, database, host)
 
 
 def find_stale_entries(view: ClusterView, database: Database, host: str) -> tuple[ServerEntry, ...]:
@@ -176,7 +175,7 @@ class AwaitReturn(Step):
         )
 
     def satisfied(self, view: ClusterView) -> bool:
-        return all(find_healthy_server(view, Database(name), self.address) is not None for name in self.databases)
+        return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
@@ -273,6 +272,8 @@ class RemoveStale(Goal):
     def pending(self, view: ClusterView) -> str | None:
         if (leader := view.leader(self.database)) is None:
             return f"{self.database} has no leader"
+        if _runs_alone(view, self.database, self.address):
+            return f"only the {self.database} server on {self.node} responds"
         if stale := find_stale_entries(view, self.database, self.address):
             return f"{self.database} leader on {leader[0]} still has server {stale[0].sid4} at {self.address}"
         if not self._is_settled(view):
@@ -332,7 +333,7 @@ class SetAside(Step):
         return *commands, lines.on_node(self.node, self.address, lines.set_aside(directory, self.database))
 
     def satisfied(self, view: ClusterView) -> bool:
-        return find_healthy_server(view, self.database, self.address) is not None
+        return _has_rejoined(view, self.database, self.address)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return self.satisfied(view) or not set(files(self.node).names or ()).intersection(self.names)
@@ -392,7 +393,7 @@ class RestartPod(Step):
         return (*(lines.transfer_leadership(view, pod, db) for db in kept), lines.restart_command(view, pod, kept))
 
     def satisfied(self, view: ClusterView) -> bool:
-        return all(find_healthy_server(view, Database(name), self.address) is not None for name in self.databases)
+        return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         problems = (check_other_members(view, database, self.address, self.following) for database in DATABASES)
