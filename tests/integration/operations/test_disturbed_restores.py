@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.slow, needs_ovsdb_tool]
 SIMULATED_TRIALS, REAL_TRIALS = range(300), range(20)
 
 
-@pytest.mark.sampled("disturbed restores in the simulator", 12)
+@pytest.mark.sampled("disturbed restores in the simulator", 25)
 @pytest.mark.parametrize("number", SIMULATED_TRIALS)
 def test_disturbed_restore_ends_correctly_in_simulator(number, tmp_path, pytestconfig):
     run_trial(open_simulated_cluster, shift_by_seed(SIMULATED_TRIALS, pytestconfig)[number], tmp_path)
@@ -28,7 +28,7 @@ def test_disturbed_restore_ends_correctly_for_seeds_that_once_failed(seed, tmp_p
 
 
 @pytest.mark.usefixtures("real_ovsdb")
-@pytest.mark.sampled("disturbed restores on real servers", 1)
+@pytest.mark.sampled("disturbed restores on real servers", 20)
 @pytest.mark.parametrize("number", REAL_TRIALS)
 def test_disturbed_restore_ends_correctly_on_real_servers(number, tmp_path, pytestconfig):
     run_trial(open_real_cluster, shift_by_seed(REAL_TRIALS, pytestconfig)[number], tmp_path)
