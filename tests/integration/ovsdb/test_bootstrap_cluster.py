@@ -63,7 +63,9 @@ def test_bootstrapped_file_passes_check_cluster(tmp_path: Path) -> None:
     old, id_before = file.read_bytes(), ovsdb_tool("db-cid", file).stdout
     result = run_bootstrap_script(tmp_path)
     assert result.returncode == 0, result.stderr
-    assert (tmp_path / result.stdout.strip()).read_bytes() == old
+    cluster_id, kept_name = result.stdout.split()
+    assert cluster_id == ovsdb_tool("db-cid", file).stdout.strip()
+    assert (tmp_path / kept_name).read_bytes() == old
     assert ovsdb_tool("check-cluster", file).returncode == 0
     assert ovsdb_tool("db-cid", file).stdout not in ("", id_before)
 
