@@ -15,6 +15,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
+from harness.runner._explain import remedies
 from harness.util.tagged_text import tag
 from tests.support.cli import OLD_NODE
 
@@ -97,12 +98,12 @@ def remove_with_own_step(view, node):
 
 
 @pytest.mark.parametrize("procedure", [guarded.remove, remove_with_own_step, resumable(remove_with_own_step)])
-def test_failure_suggests_resumable_only_for_own_steps_without_handover(procedure, monkeypatch) -> None:
+def test_failure_does_not_suggest_resumable_if_preflight_check_blocks_rerun(procedure, monkeypatch) -> None:
     monkeypatch.setattr(scenario, "_end_faults", lambda *_: None)
     faults = FaultPlan((TimedFault(3, Fault(FaultKind.NODE_DOWN, ("kube-ovn-control-plane2",))),))
     with closing(executors.create("sim", ClusterSpec())) as lab, pytest.raises(OvnswapError) as failure:
         scenario.swap_with_faults(lab, lambda view: procedure(view, OLD_NODE), faults)
-    assert ("@resumable" in "".join(failure.value.__notes__)) == (procedure is remove_with_own_step)
+    assert remedies.RESUME_AFTER_FAULT.text not in "".join(failure.value.__notes__)
 
 
 @pytest.mark.parametrize("step", [0, 99])

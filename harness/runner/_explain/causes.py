@@ -16,7 +16,7 @@ from harness.invariants.procedure import kicked_host
 from harness.runner._explain import remedies
 from harness.runner._explain.remedies import Remedy
 from harness.runner._explain.stalls import Stall
-from harness.runner._explain.trace import Change, RunTrace
+from harness.runner._explain.trace import Change, RunTrace, Stop
 from harness.util.phrases import count_noun
 
 Event = tuple[float, str]
@@ -169,7 +169,8 @@ class CauseFinder:
             events += self._explain_stop(history, host).events
         remedy = cause.remedy
         if is_restart and len(last.members) <= 2 and remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD):
-            remedy = remedies.RESTART_BEFORE_KICK if kicks else remedies.ADD_VOTER_FIRST
+            had_three = any(len(sample.running.intersection(sample.members)) >= 3 for sample in history)
+            remedy = remedies.RESTART_BEFORE_KICK if kicks and had_three else remedies.ADD_VOTER_FIRST
         return replace(cause, events=(*events, *cause.events), remedy=remedy)
 
     def _find_kick(self, database: Database, host: str, until: float) -> Change | None:
@@ -184,11 +185,11 @@ class CauseFinder:
         if loss is not None:
             cause = self.explain_quorum_loss(loss)
             events = (*cause.events, (loss.at, f"{loss.database} lost quorum"))
-            return replace(cause, events=events, remedy=cause.remedy or remedies.SHORTEN_STALL)
+            return replace(cause, events=events)
         trigger = self._find_stall_trigger(stall)
         unlisted = next(((at, node) for at, node in self._unlisted_leaders if stall.start < at < stall.end), None)
         if unlisted is None or stall.database is not Database.NB:
-            return replace(trigger, remedy=None if trigger.fault else remedies.SHORTEN_STALL)
+            return replace(trigger, remedy=None)  # The trigger's fix is for a quorum loss, which did not occur.
         at, node = unlisted
         events = (*trigger.events, (at, f"the nb leader was {node}, which OVN_DB_IPS of {CONTROLLER} did not list"))
         update = self.find_last_change(stall.end, lambda act: act.what == "set_env" and act.arguments[1] == CONTROLLER)
@@ -226,13 +227,35 @@ class CauseFinder:
             for host in sorted(set(history[-1].members) - history[-1].running) if history else ():
                 cause = self._explain_stop(history, host)
                 still_down = until, f"the {database} member on {self._name(host)} was still not running"
-                cause = replace(cause, events=(*cause.events, still_down), remedy=remedies.KEEP_MEMBER_STARTABLE)
+                remedy = remedies.KEEP_MEMBER_STARTABLE if self._is_kept_from_starting(host, history[-1]) else None
+                cause = replace(cause, events=(*cause.events, still_down), remedy=remedy)
                 if cause.change is not None and cause.change.action.what == "kick":
                     return replace(cause, remedy=remedies.KICK_FROM_BOTH)
                 if host == departing:  # Stopping its pod is correct, so the change that did so is not the mistake.
                     return replace(cause, change=None, remedy=remedies.KICK_DEPARTING)
                 return self._add_start_obstacle(cause, self._name(host), until)
         return None
+
+    def _is_kept_from_starting(self, host: str, sample: QuorumSample) -> bool:
+        """Return whether the member on ``host`` lacks its label, a replica or its address in NODE_IPS."""
+        view = self._view
+        if view is None or (central := view.workload(CENTRAL)) is None:
+            return False
+        is_labeled = any(node.address == host for node in view.labelled())
+        return not is_labeled or host not in view.node_ips or central.replicas < len(sample.members)
+
+    def find_failed_members(self, stop: Stop) -> set[str]:
+        """Return the address of each member whose node was NotReady at ``stop``, or that stopped without a change."""
+        view = stop.view or self._view
+        not_ready = {node.address for node in view.nodes if not node.ready} if view is not None else set()
+        failed: set[str] = set()
+        for database in DATABASES:
+            if history := self._history(database, stop.at):
+                members = set(history[-1].members)
+                down = sorted(members - history[-1].running)
+                failed |= {host for host in down if self._explain_stop(history, host).change is None}
+                failed |= members & not_ready
+        return failed
 
     def _add_start_obstacle(self, cause: Cause, node: str, until: float) -> Cause:
         """Return why the member on ``node`` could not start again, if that is known. Otherwise, return ``cause``."""
@@ -331,7 +354,9 @@ class CauseFinder:
         counts = f"{count_noun(central.replicas, 'replica')}, {count_noun(len(view.labelled()), 'labeled node')}"
         events = [self.describe(change) for change in (scale, label) if change is not None]
         events.append((view.at, f"the scheduler had no node for a pod of {CENTRAL} ({counts})"))
-        return Cause(events=tuple(events), remedy=remedies.MATCH_REPLICAS)
+        schedulable = [node for node in view.labelled() if not node.unschedulable]
+        remedy = remedies.MATCH_REPLICAS if len(schedulable) < central.replicas else None
+        return Cause(events=tuple(events), remedy=remedy)
 
 
 def _find_last_uptime(history: Iterable[QuorumSample], host: str) -> tuple[float, float | None]:

@@ -11,12 +11,12 @@ from harness.cluster._quorum import QuorumSample
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import SetBy
-from harness.errors import WaitTimeout
+from harness.errors import Refused, WaitTimeout
 from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
-from harness.invariants.procedure import KickConfirmed, QuorumMargin, WorstMargin
-from harness.procedures.steps import ClearFiles
+from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
+from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import Cause, CauseFinder, Event
 from harness.runner._explain.remedies import Remedy
@@ -150,18 +150,31 @@ class FailureExplainer:
             cause = self._causes.explain_pending_pod(stop.view)
         if cause is None:
             events = self._causes.list_recent_changes(stop.at, RECENT_CHANGES)
-            cause = Cause(events=tuple(events), remedy=remedies.ESTABLISH_CONDITION)
+            cause = Cause(events=tuple(events))
         faults = self._causes.list_faults(stop.at)
         if faults:
-            last = self._trace.stops[-1].step
-            is_clearing = last is not None and isinstance(last.step, ClearFiles) and last.step.address == self._joining
-            has_joined = any(self._joining in sample.members for sample in self._samples)
-            remedy = remedies.KEEP_NEW_FILES if is_clearing and has_joined else remedies.RESUME_AFTER_FAULT
-            # Both remedies suggest a handover, which cannot help if the guarded steps have stopped too.
-            cause = replace(
-                cause, events=(*faults, *cause.events), remedy=remedy if self._trace.lacks_handover else None
-            )
+            cause = replace(cause, events=(*faults, *cause.events), remedy=self._find_rerun_remedy())
         return self._add_stops(self._assemble("", cause), since=stop.at)
+
+    def _find_rerun_remedy(self) -> Remedy | None:
+        """Return a fix that suggests a handover, if the last attempt stopped in a state that a handover resolves."""
+        stop = self._trace.stops[-1]
+        failed = self._causes.find_failed_members(stop)
+        # The guarded procedure also stops while a remaining member is down.
+        if not self._trace.lacks_handover or failed - {self._departing}:
+            return None
+        last = stop.step
+        if last is None and isinstance(stop.error, Refused):  # Preflight checks also apply after a handover.
+            return None
+        is_clearing = last is not None and isinstance(last.step, ClearFiles) and last.step.address == self._joining
+        if is_clearing and any(self._joining in sample.members for sample in self._samples):
+            return remedies.KEEP_NEW_FILES
+        # A step that no attempt has passed may also fail without a fault.
+        fails_only_in_rerun = last is None or self._trace.has_passed_earlier(last)
+        is_partially_applied = bool(self._causes.list_recent_changes(stop.at, 1))
+        if self._departing in failed or (is_partially_applied and fails_only_in_rerun):
+            return remedies.RESUME_AFTER_FAULT
+        return None
 
     def _explain_end_state(self, problem: str) -> Explanation:
         faults = self._causes.list_faults(self._ended)
@@ -171,7 +184,10 @@ class FailureExplainer:
             cause = self._explain_leftover(setter)
         if cause is None:
             events = self._causes.list_recent_changes(self._ended, RECENT_CHANGES)
-            cause = Cause(events=tuple(events), remedy=remedies.BY_PROPERTY.get(find_invariant_id(problem) or ""))
+            invariant = find_invariant_id(problem) or ""
+            has_confirmed = any(isinstance(started.step, ConfirmEnd) for _, started in self._trace.steps)
+            remedy = None if invariant == SameMembers.id and has_confirmed else remedies.BY_PROPERTY.get(invariant)
+            cause = Cause(events=tuple(events), remedy=remedy)
         prefix = "the plan finished, but left a problem" if self._trace.has_finished else "the run left a problem"
         return self._assemble(f"{prefix}: {problem}", replace(cause, events=(*faults, *cause.events)))
 
@@ -198,7 +214,9 @@ class FailureExplainer:
         elif cause.change is not None and step is None:
             other_cause = cause.change.action.actor
         fix = ""
-        if cause.remedy is not None:
+        # The procedure's author cannot correct another actor's change.
+        is_foreign = cause.change is not None and not cause.change.action.is_own
+        if cause.remedy is not None and not is_foreign:
             remedy = self._adapt_to_joining_node(cause.remedy, cause.change) if self._joining else cause.remedy
             fix = remedy.format_for_python() if self._names_step_classes else remedy.text
         reference = step.reference if step is not None else None
@@ -206,15 +224,21 @@ class FailureExplainer:
 
     def _adapt_to_joining_node(self, remedy: Remedy, change: Change | None) -> Remedy:
         """Return the fix for a procedure that adds a node. ``remedy`` is the general fix for ``change``."""
-        if change is not None and remedy == remedies.DELETE_FILES_LAST:
+        if change is not None and change.step is not None and change.step.attempt and self._trace.lacks_handover:
+            remedy = self._adapt_to_rerun(remedy, change)
+        return remedy if self._departing else remedies.FOR_ADDITION.get(remedy, remedy)
+
+    def _adapt_to_rerun(self, remedy: Remedy, change: Change) -> Remedy:
+        """Return the fix for a rerun in which ``change`` treats the joining node as new, or else ``remedy``."""
+        if remedy == remedies.DELETE_FILES_LAST:
             node = change.action.view.node(str(change.action.arguments[0]))
             if node is not None and node.address == self._joining:
                 return remedies.KEEP_NEW_FILES
-        if change is not None and remedy == remedies.FOR_END_STATE["set_env"]:
+        if remedy == remedies.FOR_END_STATE["set_env"]:
             addresses = split_list(str(change.action.arguments[-1]))
             if addresses.count(self._joining) > 1:
                 return remedies.LIST_ADDRESS_ONCE
-        return remedy if self._departing else remedies.FOR_ADDITION.get(remedy, remedy)
+        return remedy
 
     def _add_stops(self, explanation: Explanation, since: float) -> Explanation:
         """Add the first step that did not finish after the time ``since``, and summarize the later attempts."""

@@ -1,4 +1,7 @@
-"""The usual fixes for the mistakes that make a procedure fail."""
+"""The usual fixes for the mistakes that make a procedure fail.
+
+An explanation has a fix only if the run shows the mistake that the fix corrects. There is no default fix.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,6 @@ UNLABEL_KICKED_NODE = Remedy(
     "Unlabel, RollNextPod",
 )
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
-ESTABLISH_CONDITION = Remedy("check that the earlier steps establish the state that this step needs, in that order")
 RESUME_AFTER_FAULT = Remedy(
     "put @resumable above the function (from harness import resumable), so that a rerun can finish the change",
     section=RESUME_SECTION,
@@ -71,10 +73,6 @@ UPDATE_CLIENTS_FIRST = Remedy(
     "every member before an ovn-central pod restarts",
     "SetEnv, AwaitClients",
     ADDITION_SECTION,
-)
-SHORTEN_STALL = Remedy(
-    "restart one member at a time, wait for a leader after each restart or kick, and keep every member in OVN_DB_IPS",
-    "RollNextPod, AwaitInOrder, AwaitClients",
 )
 
 _ADDITION_ORDER = (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from harness.cluster import ClusterView
 from harness.cluster._explanation import StepReference
@@ -80,6 +81,13 @@ class RunTrace:
     def lacks_handover(self) -> bool:
         """Whether a user's code created steps, and the guarded procedure never took over from it."""
         return self._has_own_steps and not self._was_handed_over
+
+    def has_passed_earlier(self, started: StartedStep) -> bool:
+        """Return whether an earlier attempt got past a step with the same title as ``started``."""
+        for (_, step), (_, following) in pairwise(self.steps):
+            if step.attempt == following.attempt < started.attempt and step.step.title == started.step.title:
+                return True
+        return False
 
     def record_plan(self, plan: Plan) -> None:
         self._has_own_steps |= is_python_procedure(plan.procedure) or any(step.origin for step in plan.steps)

@@ -13,7 +13,7 @@ from harness import Plan, executors, scenario
 from harness.addons.gate.cluster_matrix import cluster_variants
 from harness.addons.gate.report.text import format_failure_headline
 from harness.addons.gate.result import describe_long_stall, group_failures
-from harness.cluster import CENTRAL, Database
+from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.invariants.liveness import Terminates
@@ -66,7 +66,7 @@ def add_and_always_clear_files(view, node):
 def add_address_twice(view, node):
     plan = from_steps.add(view, node)
     addresses = (*view.node_ips, plan.new.address, plan.new.address)
-    return replace(plan, steps=(*plan.steps, steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses)))
+    return replace(plan, steps=(*plan.steps, steps.SetEnv("Deployment", steps.CONTROLLER, "OVN_DB_IPS", addresses)))
 
 
 def _name(function) -> str:
@@ -156,8 +156,13 @@ def test_rerun_that_clears_files_of_new_member_is_advised_to_omit_step(function)
     assert _run(function, "15:before:operator-dies").explanation.fix == remedies.KEEP_NEW_FILES.format_for_python()
 
 
-def test_repeated_address_points_to_rules_for_reruns() -> None:
+def test_repeated_address_in_first_attempt_is_not_blamed_on_rerun() -> None:
     summary = _run(add_address_twice, spec=replace(SPEC, members=3))
+    assert summary.explanation.fix == remedies.FOR_END_STATE["set_env"].format_for_python()
+
+
+def test_repeated_address_points_to_rules_for_reruns() -> None:
+    summary = _run(add_address_twice, "15:before:operator-dies", spec=replace(SPEC, members=3))
     assert summary.explanation.fix == remedies.LIST_ADDRESS_ONCE.format_for_python()
 
 
