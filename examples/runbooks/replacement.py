@@ -1,58 +1,65 @@
-"""Your procedure for replacing an ovn-central node, as a plain list of steps. scenarios/test_replace.py tests it.
+"""Your procedure for replacing an ovn-central node, as a plain list of steps. scenarios/test_replace*.py test it.
 
-Run these commands in the directory that contains runbooks/:
+The steps are in the order of ovnswap's guarded procedure. Run these commands in the directory that contains runbooks/:
 
     ovnswap plan runbooks.replacement:replace kube-ovn-control-plane3 --with kube-ovn-control-plane4 --backend sim -v
-    ovnswap gate runbooks.replacement:replace
+    ovnswap gate runbooks.replacement:replace --against guarded:replace
 """
 
 from __future__ import annotations
 
 from harness import ClusterView, Plan, resumable
 from harness.cluster import DATABASES
-from harness.procedures import steps
+from harness.procedures import guarded, steps
 from harness.procedures.planning import lookup
 from harness.procedures.steps import CENTRAL, Step
 
 
 @resumable  # After an interruption or a node failure, the guarded procedure finishes the change.
-def replace(view: ClusterView, old_name: str, new_name: str) -> Plan:
-    """Add the new node before removing the old one, so that the cluster never has fewer members than at the start."""
+def replace(view: ClusterView, old_name: str, new_name: str, options: guarded.PlanOptions) -> Plan:
+    """Add the new node, kick the old node, and then restart each other member once."""
+    if len(view.node_ips) in (1, 2, 4):  # These sizes need another order, with restarts before the kick.
+        return guarded.replace(view, old_name, new_name, options)
+
     old = lookup.to_target(lookup.find_old_node(view, old_name))
     new = lookup.to_target(lookup.find_node(view, new_name))
-    both = (*view.node_ips, new.address)
+    # The new address is last, because the first address in NODE_IPS may bootstrap a cluster.
+    both = (*(address for address in view.node_ips if address != new.address), new.address)
     final = tuple(address for address in both if address != old.address)
-    roll_pods = [steps.RollNextPod(number, len(both)) for number in range(1, len(both) + 1)]
+    members = len(final)
 
     plan_steps = (
-        steps.AwaitInOrder(),
+        steps.AwaitInOrder(down=(new.address,)),
         *(steps.Backup(database) for database in DATABASES),
+        steps.ClearFiles(new.node, new.address, view.directory),
         # From here on, only RollNextPod replaces a pod.
         steps.SetMinReadySeconds(CENTRAL, 30),
         steps.PauseRollout(CENTRAL),
         # Add the new node. The clients must list it before it can become leader.
-        steps.ClearFiles(new.node, new.address, view.directory),
         steps.Label(new.node, *view.label),
-        steps.Scale(CENTRAL, len(both)),
+        steps.Scale(CENTRAL, members + 1),
         steps.AwaitPodOn(new.node),
-        steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", both),
-        *_update_clients(view, "Deployment", both),
-        *roll_pods,
-        # Remove the old node. It keeps voting while the other pods restart.
-        steps.KeepPodForLast(old.node),
-        steps.Unlabel(old.node, view.label[0]),
         steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", final),
-        *roll_pods,
+        *_update_clients(view, "Deployment", both),
+        steps.RollNextPod(1, members + 1),  # The rollout replaces the new node's pod first, because it is not Ready.
+        # Remove the old node before any member restarts, so that quorum does not depend on it.
+        steps.ConfirmAddresses(final),
         *(steps.Remove(database, old.address) for database in DATABASES),
-        steps.ScaleIn(CENTRAL, len(final)),
-        # Clean up.
+        steps.Unlabel(old.node, view.label[0]),
+        steps.AwaitNotReady(old.node),
+        steps.ScaleIn(CENTRAL, members),
+        # Restart the other members with the new NODE_IPS.
+        *(steps.RollNextPod(number, members) for number in range(2, members + 1)),
         steps.ResumeRollout(CENTRAL),
         steps.SetMinReadySeconds(CENTRAL, 0),
         steps.RolloutStatus("Deployment", CENTRAL),
+        steps.AwaitInOrder(),
+        # Remove the old node's files and address, and move kube-ovn-monitor if it runs there.
         steps.ClearFiles(old.node, old.address, view.directory),
         *_update_clients(view, "Deployment", final),
         *_update_clients(view, "DaemonSet", final),
         steps.ConfirmEnd(final),
+        steps.MoveMonitor(old.node),
     )
     return Plan("", "replace", old, new, plan_steps)
 

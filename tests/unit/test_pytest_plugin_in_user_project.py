@@ -73,7 +73,8 @@ def test_adapting_hypothesis_settings_keeps_explicit_values() -> None:
 def test_scenarios_from_init_pass_and_are_summarized_under_xdist(project: pytest.Pytester) -> None:
     assert ovnswap("init", str(project.path)).exit_code == 0
     result = project.runpytest_subprocess("scenarios", "-p", "xdist", "-n", "1")
-    result.assert_outcomes(passed=2)
+    result.assert_outcomes(passed=3)
+    result.stdout.re_match_lines([r"custom replace +faults injected +\d+ "])
     result.stdout.re_match_lines([r"custom replace +no faults +1 +\d ", r"guarded remove +no faults +20 +0 +[\d.]+ s"])
 
 

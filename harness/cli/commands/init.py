@@ -13,7 +13,7 @@ from harness.cli.output import print_message
 from harness.errors import BadInput
 from harness.util.shipped import shipped_path
 
-EXAMPLE_SCENARIOS = ("test_replace.py", "test_remove_property.py")
+EXAMPLE_SCENARIOS = ("test_replace.py", "test_replace_property.py", "test_remove_property.py")
 WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"
 _PYTEST_CONFIG = "pytest.ini"
 _SOURCES = {

@@ -107,7 +107,7 @@ def test_function_name_must_contain_verb():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [6, 9, 15, 19, 21, 25, 26, 28, 33])
+@pytest.mark.parametrize("count", [6, 9, 12, 14, 15, 16, 19, 21, 25, 28])
 def test_example_replacement_finishes_after_interruption(count):
     with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=TODAY))) as cluster:
         plan = replace_node(cluster.view(), B, D)
