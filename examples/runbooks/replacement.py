@@ -3,7 +3,7 @@
 The steps are in the order of ovnswap's guarded procedure. Run these commands in the directory that contains runbooks/:
 
     ovnswap plan runbooks.replacement:replace kube-ovn-control-plane3 --with kube-ovn-control-plane4 --backend sim -v
-    ovnswap gate runbooks.replacement:replace --against guarded:replace
+    ovnswap gate runbooks.replacement:replace
 """
 
 from __future__ import annotations
