@@ -94,6 +94,7 @@ class ReplayArguments:
         uses_original_cluster: Whether a runbook runs on the cluster that it was written for, which requires no options.
         arguments: The arguments of the rehearsed program.
         command_line: The complete command line.
+        stubs: The values of ``--stub``.
     """
 
     subject: str
@@ -104,6 +105,7 @@ class ReplayArguments:
     uses_original_cluster: bool | None = None
     arguments: tuple[str, ...] = ()
     command_line: str = ""
+    stubs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

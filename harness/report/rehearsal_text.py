@@ -73,6 +73,8 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     is_from_file = is_script or replay_arguments.subject != subject(case)
     line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.wanted.subject_arguments)]
     line += ["--as-is"] if is_script else []
+    for stub in replay_arguments.stubs:
+        line += ["--stub", stub]
     if replay_arguments.node:
         line += ["--node", replay_arguments.node]
     line += ["--verb", replay_arguments.verb] if replay_arguments.verb else []

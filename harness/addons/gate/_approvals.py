@@ -75,7 +75,7 @@ def _describe_version(subject: Subject, profiles: Sequence[Versions]) -> list[ob
     """Return data that identifies a version of a procedure, and does not depend on its name or on the time budget."""
     if subject.file:  # Git may convert the line endings of the checked-out version.
         content = hashlib.sha256(subject.data.replace(b"\r\n", b"\n")).hexdigest()
-        return [subject.verb, content, subject.arguments]
+        return [subject.verb, content, subject.arguments, *map(str, subject.stubs)]
     plans: list[object] = []
     for variant in subject.select_clusters(profiles):
         with suppress(BadInput):  # The procedure does not apply to this cluster.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT
 from harness.addons.runbooks.execution.script_run import ScriptRun
 from harness.addons.runbooks.lint import RULES, LintFinding
 from harness.addons.runbooks.lint.checks import describe_missing_backups
@@ -16,7 +17,7 @@ _BACKUP_COMMAND = re.compile(r"\b(?:ovsdb-client (?:-\S+ )*backup|cluster-to-sta
 def check_backups(file: str, run: ScriptRun) -> list[LintFinding]:
     """Return a finding if a database has no backup before the first change. Its line is the number of that change."""
     first_change = min((number for number, step in run.made if not step.read_only), default=0)
-    if not first_change:
+    if not first_change or run.changes[first_change - 1].client_name == PLAN_CLIENT:  # A plan makes its own backups.
         return []
     matches = (match for request in run.changes[: first_change - 1] for match in _BACKUP_COMMAND.finditer(request.what))
     problem = describe_missing_backups({Database(match[1]) for match in matches})

@@ -201,6 +201,8 @@ class GateResult:
     """The number of runs in which the guarded procedure took over from a resumable procedure."""
     skipped_steps: tuple[str, ...] = ()
     """The procedure's own steps that any of those runs skipped."""
+    stub_advice: str = ""
+    """The suggestion to stub the programs that the lab could not run, if any."""
 
     @property
     def is_sample(self) -> bool:

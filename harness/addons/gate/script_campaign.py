@@ -7,7 +7,7 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from itertools import product
 from math import inf
 from pathlib import Path
@@ -20,9 +20,11 @@ from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
 from harness.addons.gate.subject import Subject
+from harness.addons.lab._stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.program import find_named_nodes, infer_program_cluster, may_hide_node_names
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
@@ -93,6 +95,7 @@ class Script:
         data: The content to run, such as one procedure of a runbook.
         way: Whether the file must run in the built-in interpreter or in a sandbox, or "" to allow either.
         home: The cluster and node that the file was written for, if test cases may use a different cluster and node.
+        stubs: The stubbed programs. They are stored because the script may run in a worker process.
     """
 
     path: Path
@@ -100,6 +103,7 @@ class Script:
     data: bytes = b""
     way: str = ""
     home: InferredCluster | None = None
+    stubs: tuple[Stub, ...] = field(default_factory=get_stubs)
 
     @classmethod
     def from_procedure(cls, path: Path, data: bytes, verb: str) -> Script:
@@ -135,11 +139,12 @@ class Script:
         if self.home is not None:
             text, spec = self.home.retarget(data.decode(), spec, node)
             data = text.encode()
-        return run_script(
-            *(self.path, spec, case.hits, case.seed, stopped),
-            arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
-            pace=case.pace or READING_SECONDS,
-        )  # fmt: skip
+        with use_stubs(self.stubs):
+            return run_script(
+                *(self.path, spec, case.hits, case.seed, stopped),
+                arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
+                pace=case.pace or READING_SECONDS,
+            )  # fmt: skip
 
     def make_rerun_callback(self, case: Case, stopped: Callable[[], bool] = never) -> RerunCallback:
         """Return a callback that reruns ``case`` without its faults."""
@@ -166,6 +171,7 @@ class ScriptResults:
     stopped: bool = False
     lost: tuple[PlannedFault, ...] = ()
     branches: tuple[LintFinding, ...] = ()
+    stubs: tuple[Stub, ...] = ()
 
     @property
     def all_runs(self) -> list[ScriptRun]:
@@ -238,7 +244,7 @@ def lint_by_running(
         )
     results = [] if book else [*lint_script_run(subject, case.spec, baseline, script.make_rerun_callback(case))]
     for command in (command for command in baseline.refused if command.changes or command.decides):
-        fix = "test this command on a disposable cluster"
+        fix = suggest_stubs(baseline.missing_programs) or "test this command on a disposable cluster"
         results.append(build_line_finding(NOT_TRIED, command.file or subject.file, command.line, command.what, fix))
     if (failures := baseline.failures or (baseline.stall or ())[1:]) and not any(
         finding.rule in ROOT_CAUSE_RULES for finding in results
@@ -302,7 +308,11 @@ def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
     if not (calm.refused or calm.has_harmed_cluster):
         errors += [error for error in calm.unknown_objects if error in calm.output]
     if errors:
-        raise BadInput(f"{subject.file} needs a program, file or object that the lab does not have", why=errors[0])
+        raise BadInput(
+            f"{subject.file} needs a program, file or object that the lab does not have",
+            why=errors[0],
+            todo=suggest_stubs(calm.missing_programs),
+        )
 
 
 def require_changes(path: Path, calm: ScriptRun) -> None:
@@ -310,7 +320,7 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
     if not calm.changes and (calm.code or not calm.failures):
         ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
         why = " ".join(calm.output.split())[-200:] or "it printed nothing"
-        todo = "if it needs arguments, pass them after --"
+        todo = suggest_stubs(calm.missing_programs) or "if it needs arguments, pass them after --"
         seen = f"{path} made no changes to the lab's cluster and {ending}"
         raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
 
@@ -394,7 +404,9 @@ def rehearse_script(
             (fault_case.hits[0], result) for fault_case, result in outcomes if result is not None and not result.stopped
         )
         lost = tuple(fault_case.hits[0] for fault_case, result in outcomes if result is None)
-        results = ScriptResults(baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost)
+        results = ScriptResults(
+            baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost, stubs=script.stubs
+        )
         if results.exit_code is not ExitCode.OK:
             return results
         data = script.data or read_bytes(script.path)
@@ -419,9 +431,12 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
     summary = summarize_script_run(case, result)
     code = ExitCode.FAILED if summary.reasons else ExitCode.OK
     if form == "json":
-        return dump(summary_data(summary, words)), code
+        return dump(summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += format_run_restarts(summary.switch_restarts)
+    if script.stubs:
+        report.append(describe_stubs(script.stubs))
+    report += _format_stub_advice(result)
     report += [f"method:  {clean(format_execution_method(result.way))}", "output:", *_output_tail(result)]
     return "\n".join(report), code
 
@@ -433,6 +448,9 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     progress = f"{len(tried.hurt):,} of {tried.total:,} faults tested"
     progress += " (every fault type at every change)" if tried.coverage_level == FIRST_ROUND else ""
     report = [f"{VERDICTS[tried.exit_code]}: {clean(name)}: {progress}, {rate:.0f} runs per minute"]
+    if tried.stubs:
+        report[0] += f"; {describe_stubs(tried.stubs)}"
+    report += _format_stub_advice(baseline)
     report += [
         f"method:  {clean(format_execution_method(tried.execution_method))}",
         f"result:  without faults: {summarize_run(baseline)}",
@@ -469,6 +487,11 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     return report
 
 
+def _format_stub_advice(result: ScriptRun) -> list[str]:
+    advice = suggest_stubs(result.missing_programs)
+    return [f"next:    {advice}"] if advice and result.refused else []
+
+
 def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
     cost = FailureCost()
     for hit, result in tried.hurt:
@@ -497,6 +520,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "script": name,
         "verdict": VERDICTS[tried.exit_code],
         "way": tried.execution_method,
+        "stubs": [asdict(stub) for stub in tried.stubs],
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
         "calm": {

@@ -58,6 +58,7 @@ from harness.addons.gate.stages import (
 )
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
+from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
 from harness.addons.runbooks.execution_method import format_execution_method
@@ -361,6 +362,7 @@ class _ScriptRunner:
             failures=tuple(
                 map(self._with_cause, name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
             ),
+            stub_advice=suggest_stubs(name for outcome in outcomes for name in outcome.missing_programs),
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others

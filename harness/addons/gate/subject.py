@@ -21,6 +21,7 @@ from harness.addons.gate.cluster_matrix import (
     node_role,
     with_installation_settings,
 )
+from harness.addons.lab._stubs import Stub, get_stubs
 from harness.addons.runbooks import lint
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution._exports.text import ExportedText
@@ -99,6 +100,7 @@ class Subject:
     _plan_cache: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)
     accept_stall: bool = False
     """Whether the gate's command line allows a temporary quorum loss. The gated file cannot allow it."""
+    _stubs: tuple[Stub, ...] = field(default_factory=get_stubs)
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
@@ -109,6 +111,11 @@ class Subject:
     def is_plan(self) -> bool:
         """Whether the subject is a plan or an export of one, so that faults are injected at its steps."""
         return not self.file or self.saved_plan is not None or is_export(self.data)
+
+    @property
+    def stubs(self) -> tuple[Stub, ...]:
+        """The stubbed programs. They do not apply to a plan."""
+        return () if self.is_plan else self._stubs
 
     @property
     def shares_file(self) -> bool:

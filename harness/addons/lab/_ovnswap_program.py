@@ -1,6 +1,7 @@
-"""The lab's ``ovnswap`` program, which runs ``check stop``, ``apply stop`` and ``status`` for a maintenance script.
+"""The lab's ``ovnswap`` program, which stops nodes and changes the membership for a script.
 
-It uses the checks of the real commands. A script is the only client of its lab, so there is no lock.
+It uses the checks and plans of the real commands. A script is the only client of its lab, so there is no lock. The
+program runs outside the sandbox, so it must never load a saved plan or a Python procedure.
 """
 
 from __future__ import annotations
@@ -9,30 +10,26 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE, CLUSTER_OPTIONS, split_arguments
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
+from harness.cluster import health
 from harness.cluster.preflight import Check
-from harness.errors import BadInput, ExitCode
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.errors import BadInput, ExitCode, NothingToDo, OvnswapError
 from harness.procedures import _node_stop as node_stop
 from harness.procedures import diagnosis
 from harness.procedures._replication_watch import ReplicationWatch
 from harness.procedures._stop_checks import check_deletion, is_allowed, resolve_nodes, select_members
+from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
 from harness.report._stop_verdict import format_stop_verdict
+from harness.runner.end_check import wait_until_settled
+from harness.runner.runner import Runner
 from harness.util._durations import parse_seconds
 
-_VALUE_OPTIONS = (
-    "--wait",
-    "--hold",
-    "--backend",
-    "--context",
-    "--allow-cluster",
-    "--kubeconfig",
-    "--namespace",
-    "--output",
-)
-_SHORT_OPTIONS = {"-n": "--namespace", "-o": "--output"}
-_FLAGS = ("-y", "--yes", "--accept-stall", "--quick", "--permanent")
+_STOP_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--wait", "--hold", "--output", "--accept-stall", "--quick", "--permanent"}
+_CHANGE_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--with", "--unattended", "--backups", "--journal", "--report"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,28 +54,50 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
             return int(ExitCode.OK), "safe to work\n"
         return int(ExitCode.REFUSED), "NOT safe to work\n"
     try:
+        if APPLIES_CHANGE.match(shlex.join(["ovnswap", *words])):
+            return int(ExitCode.OK), _apply_change(changes, words)
         command = _parse(words)
         checks = await _poll(changes, command)
-    except BadInput as error:
-        return int(ExitCode.USAGE), f"ovnswap: {error}\n"
+    except OvnswapError as error:
+        return int(error.exit_code), f"ovnswap: {error}\n"
     code = ExitCode.OK if is_allowed(checks) else ExitCode.REFUSED
     return int(code), format_stop_verdict(command.names, checks, command.form) + "\n"
 
 
+def _apply_change(changes: ChangeLog, words: Sequence[str]) -> str:
+    """Run the guarded procedure for ``apply remove``, ``add`` or ``replace``, and return the output."""
+    arguments, options = split_arguments(words)
+    executor = changes.plan_executor
+    if unsupported := [*sorted(options.keys() - _CHANGE_OPTIONS), *arguments[3:]]:
+        raise Unknown(f"ovnswap {shlex.join(words)}: the lab does not support {unsupported[0]}")
+    if executor is None:
+        raise Unknown(f"ovnswap {shlex.join(words)}: supported only in a script or runbook")
+    if len(arguments) != 3 or bool(options.get("--with")) != (arguments[1] == PlanVerb.REPLACE):
+        raise BadInput(f"invalid arguments: {shlex.join(words)}", todo=f"see ovnswap apply {arguments[1]} -h")
+    if options.get("--backend") != "kube":
+        raise BadInput("apply changes your cluster only with --backend kube", todo="add it to the command")
+    request = PlanRequest(ProcedureName.GUARDED, arguments[1], arguments[2], options.get("--with", ""))
+    try:
+        plan = build_plan(request, executor.view(), executor.files)
+    except NothingToDo as done:
+        if "--unattended" not in options:
+            raise
+        return f"nothing to do: {done.seen}\n"
+    Runner(executor, plan).run()
+    wait_until_settled(executor)
+    if problems := health.all_problems(executor.view()):
+        raise OvnswapError(f"all steps completed, but a problem remains: {problems[0]}")
+    return f"done: {request.description}\n"
+
+
 def _parse(words: Sequence[str]) -> _StopCommand:
     unsupported = Unknown(
-        f"ovnswap {shlex.join(words)}: the lab supports only check stop, apply stop and status --exit-code"
+        f"ovnswap {shlex.join(words)}: the lab supports only apply remove|add|replace|stop, check stop and "
+        "status --exit-code"
     )
-    arguments, options, remaining = [], {}, iter(words)
-    for word in remaining:
-        name, separator, value = word.partition("=")
-        name = _SHORT_OPTIONS.get(name, name)
-        if name in _VALUE_OPTIONS:
-            options[name] = value if separator else next(remaining, "")
-        elif word.startswith("-") and word not in _FLAGS:
-            raise unsupported
-        elif word not in _FLAGS:
-            arguments.append(word)
+    arguments, options = split_arguments(words)
+    if options.keys() - _STOP_OPTIONS:
+        raise unsupported
     form = options.get("--output", "text")
     if arguments[:2] not in (["check", "stop"], ["apply", "stop"]) or form not in ("text", "json"):
         raise unsupported
@@ -88,7 +107,7 @@ def _parse(words: Sequence[str]) -> _StopCommand:
     wait = parse_seconds(options.get("--wait", "0"))
     if wait is None or not arguments[2:]:
         raise BadInput(f"invalid arguments: {shlex.join(words)}", todo="use: ovnswap check stop NODE... [--wait 10m]")
-    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form, frozenset(words) & set(_FLAGS))
+    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form, frozenset(options))
 
 
 async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:

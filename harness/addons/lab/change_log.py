@@ -12,6 +12,7 @@ from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
 from harness.addons.lab.protocols import LabCluster
+from harness.executor import LabExecutor
 
 _READ_ONLY_EXEC = re.compile(
     r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
@@ -36,6 +37,10 @@ class ChangeLog:
         self._call_counts, self._change_count = Counter[str](), 0
         self.fails_next_call = False
         self.failed_calls = 0
+        self.missing_programs: dict[str, None] = {}
+        """The programs that the script called, but that the lab could not run."""
+        self.plan_executor: LabExecutor | None = None
+        """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
 
     def check_connection(self) -> None:
         """Raise :class:`Refusal` if an injected fault makes the current call fail."""
@@ -63,10 +68,10 @@ class ChangeLog:
         self.clock.repeat_count = self._call_counts[text]
         self._call_counts[text] += 1
 
-    def record_request(self, description: str, by: str) -> RecordedRequest:
+    def record_request(self, description: str, by: str, *, is_retried: bool = False) -> RecordedRequest:
         """Record a request. If it is a change, call ``before_change``, which may inject a fault.
 
-        Raise :class:`Refusal` if a fault makes the request fail.
+        Raise :class:`Refusal` if a fault makes the request fail, unless the client retries it (``is_retried``).
         """
         is_change = _READ_ONLY_EXEC.search(description) is None
         self._change_count += is_change
@@ -75,5 +80,7 @@ class ChangeLog:
         )
         if is_change:
             self.before_change(request)
+        if is_retried:
+            self.fails_next_call = False
         self.check_connection()
         return request

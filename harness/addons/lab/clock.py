@@ -195,6 +195,10 @@ class ScriptClock(LabClock):
                 return True
         return False
 
+    def block(self, seconds: float) -> None:
+        """Wait for ``seconds`` in synchronous code. The lab serves no other request in the meantime."""
+        self._advance_by(seconds)
+
     def _advance_by(self, seconds: float) -> None:
         remaining = self.until - self._cluster.now()
         self._run(0 if self.frozen else min(seconds, remaining), seconds)

@@ -107,6 +107,7 @@ class OperatorShell(ShellHooks):
         if call.name == "lacking" and self._in_program:  # The lab's helm and kubectl-ko call this to refuse a command.
             raise Unknown(f"{shlex.join(call.words)}: not supported by the lab")
         if program is None:
+            self.changes.missing_programs[call.name] = None
             raise Unknown(f"{call.name}: program not available in the built-in shell")
         code = await program(call)
         shell.variables["SECONDS"] = str(int(self.cluster.now() - self._start_time))

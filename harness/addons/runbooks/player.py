@@ -14,6 +14,7 @@ from dataclasses import replace
 from harness.addons.cmdline import bash_grammar as grammar
 from harness.addons.cmdline.normalize import normalize_command, strip_wrappers
 from harness.addons.cmdline.read_only import is_irrelevant_command
+from harness.addons.lab._stubs import Stub, replace_stubbed_files
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import (
@@ -80,14 +81,25 @@ class RunbookInterpreter(OperatorShell):
     """
 
     def __init__(
-        self, changes: ChangeLog, name: str, text: str, texts: Mapping[str, str], node: str, *, page: bool
+        self,
+        changes: ChangeLog,
+        name: str,
+        text: str,
+        texts: Mapping[str, str],
+        node: str,
+        *,
+        page: bool,
+        stubs: Sequence[Stub] = (),
     ) -> None:
+        texts = replace_stubbed_files(texts, stubs)
         spec, self.text = changes.cluster.spec, "\n".join([text, *texts.values()])
         self._pods, name = ExampleCluster.from_runbook((), text, name).pods, name.rpartition("/")[2]
         names_namespace = re.search(rf"kubectl\b.* (?:-n|--namespace)|{spec.namespace}", self.text)
         super().__init__(
             changes, {name: text, **texts}, spec.node_names()[:1], "default" if names_namespace else spec.namespace
         )
+        self.containers.stubs = {stub.name: stub.run for stub in stubs}
+        self.shell.programs = {**self.containers.stubs, **self.shell.programs}
         self.node, self.page, self.file = node, page, f"{HOME}/{name}"
         self.printed, self.terminal = bytearray(), Input()
         self.streams = Streams(self._print, self._print, self.terminal)

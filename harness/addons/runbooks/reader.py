@@ -14,6 +14,8 @@ from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
+from harness.addons.lab._stubs import Stub, get_stubs
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks.command_table import (
     PLUGIN_RESTORE,
@@ -241,7 +243,7 @@ def read_runbook(
                 if matches_cluster or inferred is None
                 else (inferred.spec, inferred.node)
             )
-            traced = _trace_file(text, name, spec, at, dry=bool(procedures[1:]))[0]
+            traced = _trace_file(text, name, spec, at, get_stubs(), dry=bool(procedures[1:]))[0]
             traced_section = next(
                 (entry for entry in split_procedures(traced, view.label[0], verb) if entry.verb == section.verb),
                 section,
@@ -371,7 +373,7 @@ def spec_from_view(view: ClusterView, text: str) -> ClusterSpec:
 
 @lru_cache(maxsize=64)
 def _trace_file(
-    text: str, name: str, spec: ClusterSpec, node: str, *, dry: bool, down: bool = True
+    text: str, name: str, spec: ClusterSpec, node: str, stubs: tuple[Stub, ...], *, dry: bool, down: bool = True
 ) -> tuple[list[ParsedLine], bool]:
     from harness.addons.runbooks.tracer import (  # Imported lazily, because it loads the simulator.
         TraceInput,
@@ -399,18 +401,24 @@ def _trace_file(
         file_name: source_file.rewrite_script_paths(content, called_texts)
         for file_name, content in called_texts.items()
     }
-    return trace_commands(TraceInput(name, text, parts, called_texts, not shell), spec, node, dry=dry, down=down)
+    return trace_commands(TraceInput(name, text, parts, called_texts, not shell, stubs), spec, node, dry=dry, down=down)
 
 
-@lru_cache(maxsize=16)
 def _survey(text: str, name: str, verb: str) -> tuple[list[ParsedLine], list[InferredCluster], bool]:
     """Return a file's commands, the cluster of each procedure, and whether the commands depend on cluster responses.
 
     If they do, the file is interpreted up to three times, each time on the cluster inferred so far.
     """
+    return _survey_with_stubs(text, name, verb, get_stubs())
+
+
+@lru_cache(maxsize=16)
+def _survey_with_stubs(
+    text: str, name: str, verb: str, stubs: tuple[Stub, ...]
+) -> tuple[list[ParsedLine], list[InferredCluster], bool]:
     spec, node = _DEFAULT_SPEC, _DEFAULT_SPEC.node_names()[2]
     for _ in range(3):
-        traced, uses_responses = _trace_file(text, name, spec, node, dry=True, down=False)
+        traced, uses_responses = _trace_file(text, name, spec, node, stubs, dry=True, down=False)
         lab_values = [re.escape(entry) for entry in (*spec.node_names(), *spec.addresses()) if entry not in text]
         lab_values += [
             f"^{count}$" for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)
@@ -503,7 +511,8 @@ def _unknown_purpose_error(
             why="no command that ran changes the cluster",
             todo=f"there is nothing to check{suggest_sandbox(name)}",
         )
-    if deleted := next((call for call in commands if call.verb == "forget"), None):
+    deleted = next((call for call in commands if call.verb == "forget"), None)
+    if deleted and not any(APPLIES_CHANGE.search(call.text) for call in commands):
         seen = tag(f"{name}:{deleted.line}: a node is deleted but never kicked", ReadFailure.DELETE_WITHOUT_KICK)
         why = (
             "if the node runs ovn-central, it remains a dead member of nb and sb. Deleting any other node does "
@@ -519,6 +528,8 @@ def _unknown_purpose_error(
         seen += f", and {lines} not understood, starting at line {unclear[0].line}: {unclear[0].text[:80]}"
         seen = tag(seen, ReadFailure.UNRECOGNIZED_LINE)
     todo = f"see docs/reference/runbook-formats.md for the supported commands{suggest_sandbox(name)}"
+    if unclear:
+        todo = f"expected {unclear[0].expected}{suggest_sandbox(name)}"
     return BadInput(tag(seen, ReadFailure.UNKNOWN_PURPOSE), why=UNKNOWN_PURPOSE_REASON, todo=todo)
 
 

@@ -15,8 +15,10 @@ from typing import NamedTuple
 
 from harness import executors
 from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
 from harness.addons.cmdline.normalize import normalize_command, split_by_target
 from harness.addons.cmdline.read_only import is_filter, is_irrelevant_command
+from harness.addons.lab._stubs import Stub
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.nodes.backends import prepare
@@ -27,6 +29,7 @@ from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.filesystem import FileTree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Shell, ShellProgram, Unknown
 from harness.addons.runbooks import command_table as commands
+from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import (
     DATABASE_FILE_NAMES,
     READ_ONLY_VERBS,
@@ -104,6 +107,7 @@ class TraceInput(NamedTuple):
     parts: Sequence[SourceCommand | Heading]
     beside: Mapping[str, str]
     page: bool
+    stubs: tuple[Stub, ...] = ()
 
 
 @dataclass(slots=True)
@@ -137,7 +141,7 @@ class CommandTracer(RunbookInterpreter):
     """
 
     def __init__(self, changes: ChangeLog, text: TraceInput, node: str, *, dry: bool) -> None:
-        super().__init__(changes, text.name, text.whole, text.beside, node, page=text.page)
+        super().__init__(changes, text.name, text.whole, text.beside, node, page=text.page, stubs=text.stubs)
         self.records, self.uses_responses, self.clock.frozen = list[TracedCommand](), False, dry
         self.clock.until, self.clock.max_wait = self.cluster.now() + MAX_TRACE_SECONDS, MAX_LOOP_SECONDS
         self._part, self._muted, self._kicks, self._changed = SourceCommand(1, ""), False, 0, False
@@ -254,6 +258,8 @@ class CommandTracer(RunbookInterpreter):
     async def run(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
         if call.name == "kubectl-ko" and program is self.clients["kubectl-ko"]:  # The rules only know `kubectl ko`.
             return await self.run(replace(call, name="kubectl", words=["ko", *call.words]), self.clients["kubectl"])
+        if call.name == "kubectl" and call.words[:2] == ["ovnswap", "apply"]:
+            return await self.run(replace(call, name="ovnswap", words=call.words[1:]), self.clients["ovnswap"])
         shell, text = call.shell, decode_placeholders(" ".join(call.words))
         if call.name in ("grep", "egrep", "awk", "sed") or "nodeName=" in text or re.search(r"get nodes? ", text):
             names = _NODE_NAME.findall(text)
@@ -275,6 +281,7 @@ class CommandTracer(RunbookInterpreter):
             return await shell.call(["echo", "eth0"], call.streams)
         is_file = program is None and "/" in call.name and shell.files.is_file(call.name)
         is_mutating = call.name in _MUTATING_PROGRAMS or call.name not in self.shell.programs
+        is_mutating |= APPLIES_CHANGE.match(f"{call.name} {text}") is not None
         is_exec = call.name == "kubectl" and {"exec", "--"} <= {*normalize_command([call.name, *call.words])}
         if self._muted or is_file or not is_mutating or is_exec:
             return await super().run(call, program)
@@ -401,6 +408,8 @@ class CommandTracer(RunbookInterpreter):
         if len(self.records) > MAX_COMMANDS:
             raise _TooManyCommands(f"more than {MAX_COMMANDS} commands")
         output, seen = tuple(output_line for _, output_line in self._part.output), self.page and not self._is_unattended
+        if isinstance(parsed, str) and (advice := suggest_stubs([call.name])):
+            parsed += f"; {advice}"
         entry = (
             UnrecognizedLine(line, text, parsed)
             if isinstance(parsed, str)

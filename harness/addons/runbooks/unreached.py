@@ -63,6 +63,7 @@ _PATTERNS = {
     Effect.OTHER_CHANGE: re.compile(
         r"\bkubectl (?:-\S+ (?:[^-\s]\S* )?)*(?:delete (?:-\S+ (?:[^-\s]\S* )?)*(?:po|no)|label no|drain "
         r"|(?:scale|patch|set env|rollout (?:restart|undo)) .*\bovn-central\b)|\bhelm upgrade .*kube-?ovn"
+        r"|\bovnswap apply (?!stop\b)"
     ),
 }
 _PRINTS = re.compile(r"[@\s-]*(?:echo|printf|logger|log\w*|die|warn|usage|print|name:|msg:)(?![\w-])")

@@ -65,6 +65,7 @@ from harness.cli.inputs.programs import (
     read_file,
     warn_unchecked_rollback,
 )
+from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.cli.options.procedure import check_not_file_reference
@@ -142,6 +143,7 @@ class GateOptions(OptionGroup):
     faults: str | None = None
     shard: str | None = None
     dask: str | None = None
+    stub: tuple[str, ...] = ()
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -280,6 +282,7 @@ class GateOptions(OptionGroup):
     help="Allow a plan or procedure to lose quorum temporarily while it restarts members. "
     "A plan that was saved with this option fails the gate without it.",
 )
+@stub_option
 @click.option("--strict", is_flag=True, help="Treat lint warnings as errors.")
 @click.option(
     "--sandbox",
@@ -345,6 +348,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
             write("\n".join(affected), options.path)
         return
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
+    select_stubs(context, [*subjects, options.base or ""])
     uses_original_releases = any(Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects)
     releases = options.cluster
     if options.kube_ovn and not options.ovs and not uses_original_releases:
@@ -630,7 +634,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     gate_options.reject_options(
         "--controller", "accept_stall", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
     )
-    gate_options.reject_options("--controller", *_SELECTION_OPTIONS)
+    gate_options.reject_options("--controller", "stub", *_SELECTION_OPTIONS)
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")

@@ -25,6 +25,7 @@ from harness.cli.inputs.files import reject_cluster_file
 from harness.cli.inputs.new_cluster import open_lab
 from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
 from harness.cli.inputs.runbooks import lab_for_runbook
+from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.common import files_argument, output_options, source_options
 from harness.cli.options.values import OptionGroup
 from harness.cli.output import check_writable, print_message, write
@@ -81,6 +82,7 @@ class LintOptions(OptionGroup):
     help="The procedure to check, if the file has several. "
     "`replace` treats a removal and an addition as one procedure.",
 )
+@stub_option
 @click.option("--strict", is_flag=True, help="Treat warnings as errors.")
 @output_options("text", "json", "sarif")
 @source_options
@@ -101,6 +103,7 @@ def lint(context: click.Context, /, **_: object) -> None:
         raise BadInput(f"{options.file} is a Python procedure, and lint reads only files", todo=todo)
     content = read_file(options.file)
     reject_cluster_file(content, options.file, "lint RUNBOOK")
+    select_stubs(context, [options.file])
     source = ClusterSource.from_context(context)
     warn_unchecked_rollback(content, options.file)
     with parsing_file(options.file):

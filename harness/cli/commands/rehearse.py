@@ -12,6 +12,7 @@ import click
 from click.core import ParameterSource
 
 from harness import executors, tape
+from harness.addons.lab._stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
 from harness.cli import rehearsal_output as rehearsing
@@ -23,6 +24,7 @@ from harness.cli.inputs.lab_spec import build_lab_from_source, build_lab_spec
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
+from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.aliases import ROLE_ALIASES, aliased_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
 from harness.cli.options.common import (
@@ -198,12 +200,14 @@ _options = combine_options(
     help="Validate RECEIPT instead of rehearsing. Exit code 1 if it failed or is incomplete, 2 if it is for "
     "another plan.",
 )
+@stub_option
 @_options
 @click.pass_context
 def saved(
     context: click.Context, /, file: str, node: str, verb: str | None, as_is: bool, check: Path | None, **_: object
 ) -> None:
     """Rehearse a saved plan or a runbook in a matching lab."""
+    select_stubs(context, [file])
     if as_is:
         _run_as_is(context, file, verb, node)
         return
@@ -213,6 +217,8 @@ def saved(
     with parsing_file(name):
         saved = plan_as_json(text)
         plan = load(saved, name) if saved.lstrip().startswith("{") else None
+    if get_stubs() and (plan is not None or is_export(text.encode())):
+        raise BadInput("--stub has no effect with a saved or exported plan", todo="remove the option")
     if check is not None:
         if plan is None:
             raise BadInput(
@@ -298,10 +304,13 @@ def _rehearse(
         *selection,
         is_inferred,
         command_line=reconstruct_command(context),
+        stubs=tuple(map(str, get_stubs())),
     )
     description = (
         source.describe() if not is_inferred else f"{source.backend} (lab) modeled on the cluster that {file} describes"
     )
+    if stubs := get_stubs():
+        description += f"; {describe_stubs(stubs)}"
     if options.tape_text:
         case = case.with_schedule(tape.parse(options.tape_text))
     if options.is_one_run and source.backend != "kind":
@@ -426,7 +435,14 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
         replay_arguments = ReplayArguments(
-            file, source.files, source.options.node_ips, node, verb or "", is_inferred, context.meta[ARGUMENTS]
+            file,
+            source.files,
+            source.options.node_ips,
+            node,
+            verb or "",
+            is_inferred,
+            context.meta[ARGUMENTS],
+            stubs=tuple(map(str, script.stubs)),
         )
         text, code = as_is.run_script_once(script, case, replay_arguments, options.form)
     else:
@@ -453,6 +469,12 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
     For example, ``--other-leader`` applies only to a single run, and ``--pairs`` only to a full rehearsal. ``subject``
     is an operation such as ``remove``, or the word ``runbook``. On real servers, a runbook supports only single runs.
     """
+    if options.report is not None and get_stubs():
+        raise BadInput(
+            "--report cannot be combined with --stub",
+            why="a receipt does not record stubs",
+            todo="use ovnswap gate --report",
+        )
     if options.hits and options.calm:
         raise BadInput("--no-faults and --at cannot be combined", todo="remove one of them")
     if options.is_one_run and (options.schedules > 1 or options.pairs):

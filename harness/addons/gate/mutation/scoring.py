@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TypeVar
 
@@ -37,6 +37,7 @@ from harness.addons.gate.mutation.runs import (
     run_remaining_cases,
 )
 from harness.addons.gate.subject import Subject, plan_to_runbook
+from harness.addons.lab._stubs import Stub, get_stubs, use_stubs
 from harness.addons.runbooks import lint
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
@@ -241,6 +242,7 @@ class _MutantGate:
     settings: GateSettings
     baseline: Subject | None
     original: GateVerdict
+    stubs: tuple[Stub, ...] = field(default_factory=get_stubs)
 
     @classmethod
     def prepare(cls, subject: Subject, settings: GateSettings, baseline: Subject | None, run_limit: int) -> _MutantGate:
@@ -268,7 +270,8 @@ class _MutantGate:
             if result.outcome == EQUIVALENT:
                 return result
         mutant = build_mutant_subject(self.subject, default, mutation)
-        verdict = gate_mutant(mutant, self.settings, self.baseline, self.original)
+        with use_stubs(self.stubs):  # A worker process may have to parse the baseline.
+            verdict = gate_mutant(mutant, self.settings, self.baseline, self.original)
         if self.settings.should_stop():
             return None
         return MutantResult(mutation, *verdict.classify(self.original), verdict.runs, case)

@@ -16,6 +16,7 @@ from harness.addons.gate.mutation.runs import EQUIVALENT, MutantResult
 from harness.addons.gate.mutation.scoring import MutantProgressCallback, MutationScore, collect_score, sample_mutants
 from harness.addons.gate.script_stages import gate_program
 from harness.addons.gate.subject import Subject
+from harness.addons.lab._stubs import use_stubs
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.addons.runbooks.formats.source_file import interpreter_command
 from harness.errors import BadInput
@@ -83,10 +84,12 @@ def _evaluate_mutant(
 ) -> MutantResult | None:
     """Return the result for ``mutant``, or None if testing was stopped before it was known."""
     name, data = mutant
-    if SYNTAX_ERROR.search(as_is.Script(Path(subject.file), subject.arguments, data).run(case).output):
+    script = as_is.Script(Path(subject.file), subject.arguments, data, stubs=subject.stubs)
+    if SYNTAX_ERROR.search(script.run(case).output):
         return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", 1, case)
     try:
-        verdict = GateVerdict.from_result(gate_program(replace(subject, data=data), settings))
+        with use_stubs(subject.stubs):
+            verdict = GateVerdict.from_result(gate_program(replace(subject, data=data), settings))
     except BadInput:  # The gate rejects a program that changes nothing as invalid input, which is not a failed verdict.
         verdict = GateVerdict(Counter(), 1)
     return None if settings.should_stop() else MutantResult(name, *verdict.classify(original), verdict.runs, case)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from typing import Any
 
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
 from harness.addons.gate.mutation.scoring import MIN_SCORE_PERCENT, MutationScore
+from harness.addons.lab._stubs import get_stubs
 from harness.procedures.plan import API_VERSION
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -24,6 +26,8 @@ def _format_score(score: MutationScore) -> Iterator[str]:
     if score.gated_as:
         against = f"--against {clean(score.baseline_name)}" if score.baseline_name else "no --against"
         yield f"gated as:   {score.gated_as}, with --runs {score.run_limit} and {against}"
+    if stubs := get_stubs():
+        yield f"stubbed:    {', '.join(stub.name for stub in stubs)}"
     by_monitor = f", {score.count(MONITOR)} by the monitor" if score.count(MONITOR) else ""
     yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs{by_monitor}"
     killed_by: dict[str, list[MutantResult]] = {}  # Keyed by rule, invariant or outcome.
@@ -66,6 +70,7 @@ def mutants_data(scores: Sequence[MutationScore]) -> dict[str, Any]:
         "apiVersion": API_VERSION,
         "kind": "MutationScore",
         "asked": MIN_SCORE_PERCENT,
+        "stubs": [asdict(stub) for stub in get_stubs()],
         "subjects": [
             {
                 "subject": score.label,

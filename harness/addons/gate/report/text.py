@@ -24,6 +24,7 @@ from harness.addons.gate.result import (
     GateMetrics,
     GateResult,
 )
+from harness.addons.lab._stubs import describe_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
 from harness.addons.runbooks.lint.rules import NO_BACKUP, NOT_REACHED
@@ -58,7 +59,8 @@ def _next_command_lines(result: GateResult) -> Iterator[str]:
     has_lint_error = any(not isinstance(finding, ComparisonFinding) for finding in result.errors)
     if has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
-        yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *arguments])}"
+        stubs = [word for stub in result.subject.stubs for word in ("--stub", str(stub))]
+        yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *stubs, *arguments])}"
     elif result.failures:
         yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
     elif result.long_stall_case is not None:
@@ -87,10 +89,7 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
             details or finding in result.errors or finding.rule in (NO_BACKUP, NO_TIMEOUT, NOT_REACHED)
         ):
             yield _finding_line(result, finding, details=details)
-    for refused in result.refused:
-        yield f"{format_location(result, refused.line, refused.file)}: not supported by the lab: {clean(refused.what)}"
-    if result.refused and result.verdict == INCONCLUSIVE:
-        yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
+    yield from _unsupported_lines(result)
     if result.runs:
         yield f"metrics: {format_metrics_line(result.metrics)}"
     yield from (f"{label}: {text}" for label, text in format_exposures(result.exposures))
@@ -129,6 +128,15 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     yield from format_exemptions(result)
 
 
+def _unsupported_lines(result: GateResult) -> Iterator[str]:
+    for refused in result.refused:
+        yield f"{format_location(result, refused.line, refused.file)}: not supported by the lab: {clean(refused.what)}"
+    if result.refused and result.stub_advice:
+        yield f"next: {result.stub_advice}"
+    elif result.refused and result.verdict == INCONCLUSIVE:
+        yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
+
+
 def format_long_stall(result: GateResult) -> list[str]:
     """Return the explanation and the replay command of a write stall above the limit, or no lines if there is none."""
     if result.long_stall_case is None:
@@ -156,8 +164,8 @@ def format_approval(result: GateResult) -> list[str]:
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
-    """Return the waiver, handovers and approval on which the verdict relies, and the releases that it omits."""
-    limits = []
+    """Return the stubs, waiver, handovers and approval on which the verdict relies, and the releases that it omits."""
+    limits = [describe_stubs(result.subject.stubs)] if result.subject.stubs else []
     if result.waived_steps and not result.has_unaccepted_waiver:
         limits.append(result.waiver_description)
     if result.handover_runs:
@@ -371,6 +379,7 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         verb=verb,
         uses_original_cluster=uses_own_cluster,
         arguments=tested.arguments,
+        stubs=tuple(map(str, tested.stubs)),
     )
 
 
@@ -401,6 +410,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "planDigest": result.digest,
         "verdict": result.verdict,
         "way": result.way or None,
+        "stubs": [asdict(stub) for stub in result.subject.stubs],
         "notRun": result.not_run_reason or None,
         "refused": [asdict(command) for command in result.refused],
         "reasons": list(result.reasons),

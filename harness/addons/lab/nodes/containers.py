@@ -39,6 +39,8 @@ class Containers:
         self, cluster: LabCluster, times: LabClock, called: Callable[[], CallSite] = lambda: ("", (), ())
     ) -> None:
         self.unknown: dict[str, dict[CallSite, float]] = {}
+        self.stubs: Mapping[str, ShellProgram] = {}
+        """The stubbed programs, which exist on every node and in every container."""
         self._current_call = called
         self._cluster = cluster
         self._clock = times
@@ -105,7 +107,7 @@ class Containers:
     ) -> Shell:
         programs = standard_programs(self._clock.sleep, node, lambda: self._clock.stamp(self._cluster.kube.now()))
         programs |= self.nodes.programs(node, self._clock.sleep)
-        return Shell({**programs, **(extra_programs or {})}, files, variables, self.record_unsupported)
+        return Shell({**self.stubs, **programs, **(extra_programs or {})}, files, variables, self.record_unsupported)
 
     def record_unsupported(self, description: str, line: int = 0) -> None:
         """Record a request that the lab does not support.

@@ -11,7 +11,7 @@ import shlex
 import socket
 import ssl
 import threading
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from email.utils import formatdate
@@ -26,7 +26,9 @@ from fake_kube import api_errors as answers
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
+from harness.addons.cmdline.normalize import strip_wrappers
 from harness.addons.lab._ovnswap_program import run_ovnswap
+from harness.addons.lab._stubs import Stub
 from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import TICK_SECONDS, LabClock
@@ -192,6 +194,7 @@ class ApiServer(ChangeLog):
                 if lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
             if verb == "lacking":
+                self.missing_programs |= dict.fromkeys(strip_wrappers(args)[:1])
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
             if verb in ("call", "now", "lacking"):
                 writer.write(f"{self.clock.now():.3f}\n".encode())
@@ -249,6 +252,10 @@ class ApiServer(ChangeLog):
             self._containers.record_unsupported(str(unknown))
             code, text = 127, f"{unknown}\n"
         return f"{int(code)} {len(text.encode())} 0 0\n{text}".encode()
+
+    def install_stubs(self, stubs: Sequence[Stub]) -> None:
+        """Add ``stubs`` to the programs of the nodes and containers."""
+        self._containers.stubs = {stub.name: stub.run for stub in stubs}
 
     def token_for(self, namespace: str, name: str) -> str:
         """Return a token that has only the permissions of the ServiceAccount ``name``.

@@ -9,7 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.addons.cmdline._ovnswap_syntax import find_changed_nodes
+from harness.addons.lab._stubs import get_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
+from harness.addons.lab.sandbox._stub_mounts import mount_stubs, rewrite_stub_paths
 from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS
 from harness.addons.lab.state_dirs import read_bundled_file
 from harness.addons.runbooks import infer_cluster as clusters
@@ -31,10 +34,10 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 
-_LOCAL_PROGRAMS = re.compile(r"\b(kubectl|ssh|helm)\b")
+_LOCAL_PROGRAMS = re.compile(r"\b(kubectl|ssh|helm|ovnswap)\b")
 """Programs that the lab's nodes lack. Commands that use them run locally instead of on the node."""
 _CALL_BY_PATH_PATTERN = re.compile(
-    rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|{'|'.join(EXTERNAL_PROGRAMS)})(?![\w.-])"
+    rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|ovnswap|{'|'.join(EXTERNAL_PROGRAMS)})(?![\w.-])"
 )
 """The absolute path of a program that the lab replaces with its own version."""
 _NODE_ARGUMENT_PATTERN = re.compile(
@@ -139,11 +142,12 @@ class PreparedProgram:
         ]
         for number, (name, text) in enumerate(self.file_contents.items()):
             rewritten = rewrite_script_paths(_CALL_BY_PATH_PATTERN.sub(r"/lab/programs/\1", text), self.visible_paths)
+            rewritten = rewrite_stub_paths(rewritten, get_stubs())
             if not name or rewritten != text or text.startswith("#!"):
                 (copy := folder / f"script{number}").write_text(rewritten, encoding="utf-8")
                 copy.chmod(0o755)
                 options += ["--ro-bind", str(copy), f"/script/{name or Path(self.command[1]).name}"]
-        return [*options, "--chdir", "/script"]
+        return [*options, *mount_stubs(get_stubs(), folder, self.visible_paths), "--chdir", "/script"]
 
     def find_file_name(self, file: str) -> str | None:
         """Return the key in ``file_contents`` for the path ``file`` from a call stack, or None if it is unknown."""
@@ -305,6 +309,7 @@ def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
     uses = re.search(
         r"\b(?:label\W+nodes?|ssh|drain|cordon|delegate_to: *(?!localhost)|nodeName=|\w+_node\()\W*[${(A-Z]", text
     )
+    uses = uses or re.search(r"(?is)ovnswap.{0,40}?\bapply\b(?!\W+stop)", text)
     # In Python, any argument may be a variable, so every command that takes a node counts.
     if interpreter_command(path, content)[:1] == ["python3"]:
         uses = uses or re.search(r"""["' ](?:label\W+nodes?|ssh|drain|cordon)["' ]|\w+_node\(""", text)
@@ -319,6 +324,10 @@ def find_named_nodes(commands: Sequence[str]) -> dict[str, str]:
     nodes: dict[str, str] = {}
     for match in (match for text in commands for match in _NODE_ARGUMENT_PATTERN.finditer(text) if not is_ip(match[1])):
         nodes[match[1]] = nodes.get(match[1]) or ((match[2] or "")[:1] if "role" in match[0] else "")
+    for text in commands:
+        for name, sign in zip(find_changed_nodes(text), "-=", strict=True):
+            if name and not is_ip(name):
+                nodes[name] = nodes.get(name) or sign
     return nodes
 
 
@@ -329,7 +338,7 @@ def _build_outline_script(text: str, commands: Sequence[str]) -> str:
     last replica count. ``text`` is appended as a here-document, so that its addresses are found too.
     """
     joined = re.sub(r"""(["']),\s*\1""", " ", text)  # Join commands that are written as argument lists.
-    nodes = find_named_nodes([*commands, *re.findall(r"""\bkubectl [^"'\n]*""", joined)])
+    nodes = find_named_nodes([*commands, *re.findall(r"""\b(?:kubectl|ovnswap) [^"'\n]*""", joined)])
     lines = list[str]()
     for sign, pattern in (("-", r"\bkick\b|kube-ovn/role-"), ("=", r"label.*kube-ovn/role=|kube-ovn/role\W+ master")):
         if sign in nodes.values() or re.search(pattern, text):

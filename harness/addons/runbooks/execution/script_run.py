@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
+from harness.addons.lab._stubs import get_stubs
 from harness.addons.lab._workloads import watch_image_changes
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import LabClock, Over, ScriptClock
@@ -29,8 +30,10 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.lab.sandbox.unsupported import assess_unsupported as judged_refusal
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
+from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import installs_database_file
 from harness.addons.runbooks.execution._actions import ActionReporter
+from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT, PlanExecutor
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
 from harness.addons.runbooks.execution.program import PreparedProgram
@@ -167,6 +170,8 @@ class ScriptRun:
     """The nodes whose member the script stopped with a pod deletion, a drain or a reboot, in order."""
     has_failed_call: bool = False
     """Whether an injected fault made one of the script's calls fail."""
+    missing_programs: tuple[str, ...] = ()
+    """The programs that the script called, but that the lab could not run."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -361,6 +366,8 @@ def _find_time(problem: str) -> float:
 def describe_change(request: RecordedRequest) -> str:
     """Describe a change, including its source line if known."""
     where = f"line {request.line}{request.file and f' of {request.file}'}: " if request.line else ""
+    if request.client_name == PLAN_CLIENT:
+        return f"{where}{PLAN_CLIENT}: {request.what}"
     return where + (request.typed or f"{request.what} by {request.client_name}")
 
 
@@ -420,6 +427,7 @@ def run_script(
         if get_fault(hit.trouble).hands not in (None, OperatorFault.FAILED_CALL):
             raise BadInput(f"{hit.trouble} cannot be injected into a script", todo="choose a node fault or failed-call")
     program, why = PreparedProgram.from_file(path, spec, arguments, data, node), "it is not a shell script"
+    advice = ""
     if way == SANDBOX or "\r" in program.file_contents[""]:
         why = "the sandbox was requested" if way == SANDBOX else "it has Windows line endings"
     elif oversized := [
@@ -441,6 +449,7 @@ def run_script(
                 called_texts,
                 interpreted.current_node,
                 page=bool(interpreted.runbook_text),
+                stubs=get_stubs(),
             )
             player.pace, player.lenient = pace, bool(node)
             watch_image_changes(cluster.kube, player.containers.record_unsupported)
@@ -464,6 +473,7 @@ def run_script(
             except Unknown as unknown:
                 why = f"line {player.line}: {_format_command(str(unknown))}"
                 player.containers.record_unsupported(str(unknown), player.line)
+                advice = suggest_stubs(changes.missing_programs)
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
@@ -478,18 +488,10 @@ def run_script(
                     if player.ignored_exit_line
                     else result
                 )
-    if way == INTERPRETED:
-        raise BadInput(f"cannot interpret {path}", why=why, todo=f"run it in a sandbox: ovnswap gate {path}")
-    if unavailable_reason := sandbox_unavailable_reason():
-        raise BadInput(
-            f"cannot interpret {path} ({why}), and the sandbox is unavailable",
-            why=unavailable_reason,
-            todo=sandbox.INSTALL_COMMAND,
-        )
-    if shutil.which(name := program.command[0]) is None:
-        raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
+    _require_sandbox(program, way, why, advice)
     with open_sandbox_lab(spec, seed, move_leader=moved) as lab:
         lab.server.call_between_requests(partial(watch_image_changes, lab.cluster.kube, lab.server.record_unsupported))
+        lab.server.call_between_requests(partial(lab.server.install_stubs, get_stubs()))
         if program.rebuilds_databases:
             lab.server.call_between_requests(lab.practice.stop_writes)
         if inconsistent:
@@ -504,6 +506,21 @@ def run_script(
             )
         )
         return replace(result, way=f"{SANDBOX} ({why})")
+
+
+def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) -> None:
+    """Raise :class:`BadInput` if the sandbox cannot run a program that the interpreter rejected because of ``why``."""
+    path = program.path
+    if way == INTERPRETED:
+        raise BadInput(f"cannot interpret {path}", why=why, todo=advice or f"run it in a sandbox: ovnswap gate {path}")
+    if unavailable_reason := sandbox_unavailable_reason():
+        raise BadInput(
+            f"cannot interpret {path} ({why}), and the sandbox is unavailable",
+            why=unavailable_reason,
+            todo=f"{advice}; otherwise: {sandbox.INSTALL_COMMAND}" if advice else sandbox.INSTALL_COMMAND,
+        )
+    if shutil.which(name := program.command[0]) is None:
+        raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
 
 
 def _format_command(text: str) -> str:
@@ -555,6 +572,7 @@ class _RunSupervisor:
         self._tolerance = ScriptTolerance(self._cluster)
         self._actions = ActionReporter(self._cluster, practice.observer)
         changes.clock.query_callbacks.append(self._actions.poll)
+        changes.plan_executor = PlanExecutor(changes, practice.observer)
         changes.before_change, changes.after_change = self._before_change, self._after_change
 
     def _before_change(self, request: RecordedRequest) -> None:
@@ -567,7 +585,7 @@ class _RunSupervisor:
             elif (hit.step, hit.position) == (request.number, Position.TOLERANCE):
                 self._tolerance.inject_at(hit.tolerance, partial(self._inject, hit))
         self._practice.observer.catch_up()
-        if not self._changes.fails_next_call:
+        if not self._changes.fails_next_call and request.client_name != PLAN_CLIENT:  # A plan reports its own actions.
             self._actions.start(request)
         if not self._hits:
             self._observer.before(request)
@@ -682,6 +700,7 @@ class _RunSupervisor:
             unknown_objects=objects.list_unknown_objects(),
             stopped_nodes=tuple(self._actions.stopped_nodes),
             has_failed_call=change_log.failed_calls > 0,
+            missing_programs=tuple(change_log.missing_programs),
         )
 
 

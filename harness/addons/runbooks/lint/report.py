@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from harness import __version__
+from harness.addons.lab._stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import ERROR, NOTE, RULES, WARNING, LintFinding
 from harness.addons.runbooks.lint.rules import LINE_RULES
@@ -53,6 +54,8 @@ def format_lint_report(
     counts = ", ".join(
         count_noun(sum(finding.level == level for finding in findings), level) for level in (ERROR, WARNING, NOTE)
     )
+    if stubs := get_stubs():
+        counts += f"; {describe_stubs(stubs)}"
     return [*report, counts]
 
 
@@ -77,6 +80,7 @@ def lint_report_data(
             | {"run": bool(procedure.changes), "way": procedure.way if procedure.exported is None else None}
             for procedure in runbooks
         ],
+        "stubs": [asdict(stub) for stub in get_stubs()],
         "kubeOvnReleases": list(releases),
         "inconclusiveReason": inconclusive_reason or None,
         "findings": [asdict(finding) for finding in findings],

@@ -1,0 +1,31 @@
+"""The option ``--stub`` of ``lint``, ``gate`` and ``rehearse``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+import click
+
+from harness.addons.lab._stubs import use_stubs
+
+stub_option = click.option(
+    "--stub",
+    multiple=True,
+    metavar="NAME[=OUTPUT]",
+    help="Replace a program that a script or runbook calls with a stub that prints OUTPUT and succeeds. "
+    "Programs that change the cluster cannot be stubbed. Repeatable.",
+)
+
+
+def select_stubs(context: click.Context, files: Iterable[str]) -> None:
+    """Validate ``--stub`` for the scripts among ``files``, and use the stubs until the command ends."""
+    if not context.params["stub"]:
+        return
+    # Imported lazily because it loads the lab.
+    from harness.addons.runbooks._stub_rules import check_stubbed_files, parse_stubs
+
+    stubs = parse_stubs(context.params["stub"])
+    for path in filter(Path.is_file, map(Path, files)):
+        check_stubbed_files(path, stubs)
+    context.with_resource(use_stubs(stubs))
