@@ -16,7 +16,7 @@ from harness.addons.lab.shell.interpreter import Unknown
 from harness.cluster import health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.errors import BadInput, ExitCode, NothingToDo, OvnswapError
+from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
 from harness.procedures import _node_stop as node_stop
 from harness.procedures import diagnosis
 from harness.procedures._replication_watch import ReplicationWatch
@@ -83,7 +83,12 @@ def _apply_change(changes: ChangeLog, words: Sequence[str]) -> str:
         if "--unattended" not in options:
             raise
         return f"nothing to do: {done.seen}\n"
-    Runner(executor, plan).run()
+    try:
+        Runner(executor, plan).run()
+    except (StepFailed, Inconclusive):
+        changes.stopped_request = request
+        raise
+    changes.stopped_request = None
     wait_until_settled(executor)
     if problems := health.all_problems(executor.view()):
         raise OvnswapError(f"all steps completed, but a problem remains: {problems[0]}")

@@ -13,6 +13,7 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
 from harness.addons.lab.protocols import LabCluster
 from harness.executor import LabExecutor
+from harness.procedures.request import PlanRequest
 
 _READ_ONLY_EXEC = re.compile(
     r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
@@ -41,6 +42,8 @@ class ChangeLog:
         """The programs that the script called, but that the lab could not run."""
         self.plan_executor: LabExecutor | None = None
         """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
+        self.stopped_request: PlanRequest | None = None
+        """The change that ``ovnswap apply`` started but could not finish, if any."""
 
     def check_connection(self) -> None:
         """Raise :class:`Refusal` if an injected fault makes the current call fail."""

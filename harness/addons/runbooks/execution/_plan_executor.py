@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from typing import TypeVar
 
 from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import ScriptClock
-from harness.cluster import ClusterView, Database
-from harness.errors import WaitTimeout
+from harness.addons.lab.clock import Over, ScriptClock
+from harness.cluster import ClusterView, Database, health
+from harness.errors import OvnswapError, WaitTimeout
 from harness.invariants.actions import OPERATOR, OperatorAction
+from harness.procedures.request import build_plan
 from harness.runner.executor_wrapper import ExecutorCall
+from harness.runner.runner import Runner
 from harness.runner.session import ObservedExecutor, Observer
 
 T = TypeVar("T")
@@ -56,3 +60,13 @@ class PlanExecutor(ObservedExecutor):
                 raise WaitTimeout(reason, timeout)
             self.sleep(self.timing.poll)
         return result
+
+
+def resume_stopped_change(changes: ChangeLog, observer: Observer) -> None:
+    """Run ``resume --reconcile`` as an operator would, if a stopped ``apply`` has left the cluster unhealthy."""
+    if changes.stopped_request is None or not health.all_problems(changes.cluster.view()):
+        return
+    executor = PlanExecutor(ChangeLog(changes.cluster, changes.clock), observer)  # These are not the script's changes.
+    request = replace(changes.stopped_request, is_resumed=True, mend=True)
+    with suppress(OvnswapError, Over):  # The check of the final state reports the problems that remain.
+        Runner(executor, build_plan(request, executor.view(), executor.files)).run()

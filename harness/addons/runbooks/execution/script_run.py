@@ -33,7 +33,7 @@ from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import installs_database_file
 from harness.addons.runbooks.execution._actions import ActionReporter
-from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT, PlanExecutor
+from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT, PlanExecutor, resume_stopped_change
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
 from harness.addons.runbooks.execution.program import PreparedProgram
@@ -367,7 +367,7 @@ def describe_change(request: RecordedRequest) -> str:
     """Describe a change, including its source line if known."""
     where = f"line {request.line}{request.file and f' of {request.file}'}: " if request.line else ""
     if request.client_name == PLAN_CLIENT:
-        return f"{where}{PLAN_CLIENT}: {request.what}"
+        return f"{where}{PLAN_CLIENT}, change {request.number:02}: {request.what}"
     return where + (request.typed or f"{request.what} by {request.client_name}")
 
 
@@ -637,6 +637,8 @@ class _RunSupervisor:
         needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
         periods = self._tolerance.finish()
         end_faults(self._cluster, change_log.clock, hits)
+        if hits and code:
+            resume_stopped_change(change_log, practice.observer)
         if self._recovery.sb_discarded_at is not None:
             practice.accept_data_loss(Database.SB, self._recovery.sb_discarded_at)
         practice_result = practice.end(finished=not hits or code == 0)

@@ -12,11 +12,11 @@ from harness.addons.gate._approvals import _describe_version
 from harness.addons.gate.subject import Subject
 from harness.addons.lab._stubs import Stub, use_stubs
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
 
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=TODAY)
 FIRST, SECOND, OLD, NEW = SPEC.node_names()
 APPLY = f"ovnswap apply replace {OLD} --with {NEW} --backend kube --context prod --yes"
 WRAPPER = f"""\
@@ -159,6 +159,15 @@ def test_apply_does_not_load_user_plan(command: str) -> None:
 def test_apply_changes_nothing_without_kube_backend() -> None:
     run = run_text(APPLY.replace("--backend kube", ""))
     assert (run.code, run.changes) == (2, ())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("suffix", "code"), [("", 5), (" || true", 0)])
+def test_stopped_apply_is_resumed_only_if_script_reports_it(suffix: str, code: int) -> None:
+    scale_down = next(change.number for change in run_text(APPLY).changes if change.what == "scale ovn-central 3")
+    run = run_text(APPLY + suffix, f"{scale_down}:after:stop@{SECOND}")
+    assert run.code == code
+    assert bool(run.failures) is (code == 0)
 
 
 def test_approval_depends_on_stubs_and_outputs() -> None:
