@@ -510,14 +510,16 @@ def run_script(
 
 def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) -> None:
     """Raise :class:`BadInput` if the sandbox cannot run a program that the interpreter rejected because of ``why``."""
-    path = program.path
+    path, alternative = program.path, f"; or, {advice}" if advice else ""
     if way == INTERPRETED:
-        raise BadInput(f"cannot interpret {path}", why=why, todo=advice or f"run it in a sandbox: ovnswap gate {path}")
+        raise BadInput(
+            f"cannot interpret {path}", why=why, todo=f"run it in a sandbox: ovnswap gate {path}{alternative}"
+        )
     if unavailable_reason := sandbox_unavailable_reason():
         raise BadInput(
             f"cannot interpret {path} ({why}), and the sandbox is unavailable",
             why=unavailable_reason,
-            todo=f"{advice}; otherwise: {sandbox.INSTALL_COMMAND}" if advice else sandbox.INSTALL_COMMAND,
+            todo=sandbox.INSTALL_COMMAND + alternative,
         )
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
