@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._commands import CommandCall, require_command_log
 from harness.cluster._explanation import Explanation
 from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
@@ -22,9 +23,12 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violation
+from harness.procedures._handover import drop_finished_steps, plan_final_steps
 from harness.procedures._node_stop import check_live_stop
+from harness.procedures._pending_steps import PendingSteps, StepTracker
 from harness.procedures._stop_checks import is_allowed
 from harness.procedures.plan import Plan
+from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
 from harness.report._switch_text import format_run_restarts
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunMetrics, current_log
@@ -33,6 +37,7 @@ from harness.runner._explain.failure import FailureExplainer
 from harness.runner._explain.trace import RunTrace
 from harness.runner._explain.tracebacks import hide_own_frames
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 from harness.runner.session import AttemptResult, MonitoredExecutor
 from harness.util.tagged_text import tag
@@ -252,16 +257,21 @@ def swap_with_faults(
     faulty = {name for fault in injected for name in fault.nodes}
     last_fault_at: float | None = None
 
-    def arm_faults(progress: Progress) -> None:
+    tracker = StepTracker(plan if plan.verb in MEMBERSHIP_VERBS else replace(plan, steps=()), view, None)
+
+    def watch(progress: Progress) -> None:
         nonlocal last_fault_at
         session.note_progress(progress)
+        if progress.kind in ("done", "skipped"):
+            tracker.finish(progress.number)
         if last_fault_at is None and progress.number == from_step:
             last_fault_at = executor.now() + max((timed.after for timed in faults.faults), default=0.0)
             session.monitor.context.forgiven |= {node.address for node in view.nodes if node.name in faulty}
             executor.arm(faults)
 
     def run_and_resume() -> AttemptResult:
-        attempt = session.attempt(plan, watch=arm_faults)
+        nonlocal tracker
+        attempt = session.attempt(plan, watch=watch)
         if last_fault_at is None:  # The run stopped before any fault, so resuming it would hide a bug.
             return attempt
         for number in range(1, MAX_RESUMES + 1):
@@ -271,11 +281,12 @@ def swap_with_faults(
             session.sleep(max(RESUME_DELAY, last_fault_at - executor.now()))
             if number == MAX_RESUMES:
                 _end_faults(session, injected)
-            try:
-                remaining = create_plan(executor.view())
-            except NothingToDo:
-                remaining = replace(plan, steps=())
-            attempt = session.attempt(remaining, watch=session.note_progress)
+            remaining = _plan_resumption(executor, create_plan, plan, tracker.pending)
+            if plan.verb in MEMBERSHIP_VERBS:
+                tracker = StepTracker(remaining, executor.view(), tracker.pending)
+            attempt = session.attempt(remaining, watch=watch)
+        if attempt.error is None and (error := tracker.check_end(executor.view())) is not None:
+            raise error
         # A fault may be due after the plan has finished, so wait for the last fault and for the recovery from it.
         if attempt.error is None:
             session.sleep(last_fault_at + executor.timing.poll - executor.now())
@@ -287,6 +298,41 @@ def swap_with_faults(
         return attempt
 
     return _observe(session, plan, run_and_resume, settle=True)
+
+
+def _plan_resumption(
+    executor: LabExecutor, create_plan: Callable[[ClusterView], Plan], first_plan: Plan, pending: PendingSteps
+) -> Plan:
+    """Return the plan that ``ovnswap resume`` would run after ``first_plan`` has stopped."""
+    view = executor.view()
+
+    def build_guarded_plan(current: ClusterView) -> Plan:
+        return build_reference_plan(PlanRequest.from_plan(first_plan), current, executor.files)
+
+    try:
+        if pending.steps:
+            build_guarded_plan(view)  # A plain list of steps does not notice that the members are final.
+        return drop_finished_steps(create_plan(view), view, pending)
+    except NothingToDo:
+        final = (
+            plan_final_steps(view, pending, build_guarded_plan, create_plan, executor.files) if pending.steps else None
+        )
+        return final or replace(first_plan, steps=())
+
+
+def command_calls(executor: LabExecutor) -> tuple[CommandCall, ...]:
+    """Return each start of a command step so far, with its ``title``, its ``arguments`` and the time ``at``."""
+    return tuple(require_command_log(executor).calls)
+
+
+def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[int], *, seconds: float = 0.0) -> None:
+    """Choose the exit codes of the next calls of the command step ``title``. The last code repeats.
+
+    Each call takes ``seconds``, so a value above the step's timeout makes it time out.
+    """
+    if not exit_codes or not all(isinstance(code, int) for code in exit_codes):
+        raise ValueError(f"exit_codes must have at least one integer, such as [1, 0], not {exit_codes!r}")
+    require_command_log(executor).set_results(title, exit_codes, seconds)
 
 
 def _end_faults(session: ScenarioExecutor, faults: Iterable[Fault]) -> None:

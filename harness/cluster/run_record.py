@@ -19,7 +19,7 @@ from harness.cluster.procedure_names import PlanVerb
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
 ABORTED = "aborted"
-"""The state of a restore or recovery that did not succeed, and has nothing left to resume."""
+"""The state of a run that did not succeed, and has nothing left to resume."""
 
 ONLINE, OFFLINE = "online", "offline"
 """The methods of a restore."""
@@ -91,6 +91,12 @@ class RunRecord:
     """The databases whose data the run has replaced, each in the form ``DATABASE=CLUSTER_ID``."""
     has_restarted: bool = False
     """Whether servers may have run, and accepted writes, since the files were replaced."""
+    steps_from: str = ""
+    """The user's procedure to which ``pending_steps`` belong. It is empty if the run does not record them."""
+    pending_steps: tuple[str, ...] = ()
+    """The procedure's own steps that have not finished, each as JSON. A command has only its title."""
+    is_cleaned_up: bool = False
+    """Whether an abort has started the procedure's cleanup steps."""
 
     @property
     def progress(self) -> dict[str, Any]:
@@ -138,7 +144,7 @@ class RunRecord:
 
 
 _FIELD_NAMES = frozenset(field.name for field in fields(RunRecord))
-_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed")
+_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps")
 _PROGRESS_FIELDS = (
     "backup_digest",
     "method",
@@ -230,7 +236,7 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
         is_taken_over = (is_related or _supersedes_earlier_runs(new)) and not record.replaced_databases
         if record.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
             is_taken_over |= new.verb in (PlanVerb.RECOVER, record.verb)
-        kept.append(replace(record, state=CONTINUED) if record.is_open and is_taken_over else record)
+        kept.append(replace(record, state=CONTINUED, pending_steps=()) if record.is_open and is_taken_over else record)
     return (*kept, new)
 
 

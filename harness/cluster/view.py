@@ -476,6 +476,8 @@ class ClusterView:
         chains: The results of verifying each member's certificate against its CA bundle.
         accepted: The findings whose risk the operator has accepted.
         unfinished_run: The recorded run that can be resumed, if the run records were read.
+        has_final_steps: Whether an unfinished run may have steps left after the members are final. The guarded
+            procedure then returns a plan instead of raising ``NothingToDo``.
     """
 
     at: float
@@ -499,6 +501,7 @@ class ClusterView:
     chains: tuple[ChainCheck, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     accepted: tuple[Acceptance, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)
+    has_final_steps: bool = field(default=False, repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

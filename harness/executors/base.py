@@ -22,6 +22,7 @@ from harness.cluster import (
     saved_fields,
 )
 from harness.cluster import gitops as managers
+from harness.cluster._commands import CommandRunner
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
@@ -309,6 +310,8 @@ class ClusterExecutor(Backend, ABC):
     versions: Versions
 
     def __init__(self) -> None:
+        self.command_runner: CommandRunner | None = None
+        """The runner for command steps. A real cluster has none until the operator has consented to the commands."""
         self._patcher = ObjectPatcher(self, self.installation.namespace)
         self._parse_cache: dict[str, tuple[tuple[object, ...], list[tuple[Object, Any]]]] = {}
 

@@ -14,6 +14,7 @@ from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
+from harness.cluster._commands import CommandLog
 from harness.cluster._pod_stops import PodStop, StopReason
 from harness.cluster._switch_restarts import SwitchReader
 from harness.cluster.addresses import split_list
@@ -84,6 +85,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         release = spec.versions.kube_ovn
         self.installation = Installation(spec.namespace, spec.label, spec.directory, CENTRAL, "", release, "")
         super().__init__()
+        self.command_runner = CommandLog(self.now)
         self._cached_objects: tuple[tuple[int, float], ObjectSnapshot] | None = None
         self._clock_now = kube.clock.now
         self._set_time_origin(0.0)

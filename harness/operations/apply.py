@@ -16,10 +16,13 @@ from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
+from harness.operations._cleanup import Cleanup
 from harness.operations._evidence import add_evidence
+from harness.operations._local_commands import allow_commands
 from harness.operations._port_checks import add_port_preview
 from harness.operations._rebuild_progress import ProgressRecorder, add_initial_progress
 from harness.operations._restore_difference import with_comparison
+from harness.operations._step_records import StepRecorder, with_pending_steps
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.operations.connection import ClusterRef
@@ -28,14 +31,16 @@ from harness.operations.own_node import check_own_node, find_own_node
 from harness.operations.replan import replan, require_rehearsal
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, stop_gracefully_on_signals
+from harness.procedures._pending_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
 from harness.procedures.plan import Plan
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.planning.validation import check_reserved_label
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
+from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Step, Unlabel
 from harness.report.run_outcome import RunOutcome
+from harness.runner import Progress
 from harness.runner._election_timers import TimerOverride
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.write_probe import WriteProbe
@@ -136,7 +141,8 @@ class LockedCluster:
         _check_stall_limit(settings, request)
         skips_probe = settings.no_writes or request.verb == PlanVerb.RESTORE
         has_started = bool(timeout or until or back) or self.has_unfinished_run(request)
-        request = with_comparison(request, executor)
+        request = with_pending_steps(with_comparison(request, executor), self.lock.runs, ignore if back else notify)
+        has_started |= request.pending is not None
         with executor.directories.share_pods():
             view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
             self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
@@ -145,6 +151,8 @@ class LockedCluster:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
         record = replace(create_run_record(settings, plan, view), back=back)
         record = add_initial_progress(record, plan, view, is_resumed=request.is_resumed)
+        own_steps = StepRecorder(record, plan, view, request.pending, self._save_pending_steps)
+        record = own_steps.update(record)
         journal.run_fields = {**record.as_dict(), "cluster": executor.installation.uid, "plan": plan.as_dict()}
         if settings.accepted:
             journal.run_fields["accepted"] = [str(item) for item in settings.accepted]
@@ -161,20 +169,54 @@ class LockedCluster:
             writes = WriteProbe(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
             inner = cast(LabExecutor, executor) if skips_probe else writes
             progress = ProgressRecorder(inner, record, self._save_progress)
-            target = RunTarget(progress, "kube", connection.describe_cluster(executor), self.lock, progress.watch)
+
+            def watch(event: Progress) -> None:
+                progress.watch(event)
+                own_steps.watch(event)
+
+            target = RunTarget(progress, "kube", connection.describe_cluster(executor), self.lock, watch)
             try:
                 outcome = run(target, plan, journal, reporter, settings.pace, control)
             finally:
                 for command in writes.remove_key():
                     notify(f"note: failed to remove the write probe's key, which is harmless; to remove it: {command}")
-        has_effect = executor.api.has_sent_change or outcome.error is None
-        last_view = outcome.recorder.view if outcome.recorder is not None else None
-        outcome = replace(outcome, error=progress.conclude(outcome.error, last_view or view))
-        if has_effect:
-            self.lock.save_record(_final_record(progress.record, outcome))
-        else:  # The run changed nothing, so restore the records of the earlier runs.
+        has_effect = executor.api.has_sent_change or own_steps.has_run_command or outcome.error is None
+        last_view = (outcome.recorder.view if outcome.recorder is not None else None) or view
+        outcome = replace(outcome, error=progress.conclude(outcome.error, last_view))
+        if not has_effect:  # The run changed nothing, so restore the records of the earlier runs.
             self.lock.save_runs(earlier_runs)
+            return outcome
+        checked = replace(outcome, error=outcome.error or own_steps.check_end(last_view))
+        checked = self._record_end(own_steps.update(progress.record), checked)
+        return outcome if back else checked  # The caller of a rollback runs the cleanup steps that are still pending.
+
+    def _record_end(self, record: RunRecord, outcome: RunOutcome) -> RunOutcome:
+        """Store the final record. If ``ovnswap abort`` has stopped the run, also run the plan's cleanup steps."""
+        self.lock.save_record(record := _final_record(record, outcome))
+        if isinstance(outcome.error, StoppedSafe) and self.lock.stop_requested_by:
+            try:
+                Cleanup(self, record, outcome.plan).run()
+            except StepFailed as error:
+                return replace(outcome, error=error)
         return outcome
+
+    def run_cleanup(self, plan: Plan) -> Iterator[tuple[Step, str]]:
+        """Run the commands of ``plan``, to which the operator has consented. Yield each failed one with its error."""
+        notify = self._callbacks.on_message
+        allow_commands(self.executor, plan, notify, has_consent=True, has_started=True)
+        for step in plan.steps:
+            notify(f"cleanup: {step.title}")
+            self._journal.record("cleanup", step=step.as_dict())
+            try:
+                step.act(self.executor, self.executor.view())
+            except StepFailed as error:
+                self._journal.record("cleanup-failed", seen=error.seen)
+                yield step, error.seen
+
+    def _save_pending_steps(self, record: RunRecord) -> None:
+        """Store the pending steps. If the Lease is not updated, a resumed run only repeats a step."""
+        self._journal.record("progress", progress={"pending_steps": record.pending_steps})
+        self.lock.save_record(record)
 
     def _save_progress(self, record: RunRecord) -> None:
         """Store ``record`` in the journal and the Lease. Raise :class:`StepFailed` if the Lease is not updated."""
@@ -205,6 +247,8 @@ class LockedCluster:
             if self._settings.rehearsal is not None:
                 require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, notify=notify)
             check_release(plan, view)
+            has_consent = self._has_consent(request)
+            allow_commands(self.executor, plan, notify, has_consent=has_consent, has_started=has_started)
             # Test in advance that exec and helper pods work. Skip this when continuing an earlier run, because a
             # partially applied change should get as far as it can. A plan that stops ovn-central is always tested.
             is_probed = not plan.refusals and (stops_central(plan) or not (timeout or until))
@@ -227,6 +271,10 @@ class LockedCluster:
             ):
                 return view, plan, control, helper_nodes(plan, view, files) if is_probed and not plan.refusals else []
             notify("the cluster changed while waiting for confirmation, so the plan is being rebuilt")
+
+    def _has_consent(self, request: PlanRequest) -> bool:
+        """Return whether the plan may have commands. An operator who names a function already runs its code."""
+        return request.function is not None or self._settings.allow_commands or self._settings.dry_run
 
     def _wait_for_known_state(self, request: PlanRequest, deadline: float) -> ClusterView:
         """Return a cluster view once the servers can be queried, or at ``deadline``. Exec can fail during restarts."""
@@ -367,8 +415,9 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
         record,
         state=(DONE if done else STOPPED) if record.is_open else record.state,
         ended=outcome.ended,
+        pending_steps=() if done else record.pending_steps,
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
-        safe=done or isinstance(outcome.error, StoppedSafe) or between_changes,
+        safe=done or isinstance(outcome.error, StoppedSafe | StepsNotRun) or between_changes,
         said="" if outcome.error is None else outcome.error.seen,
         backups=tuple(
             line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done" and line.reply

@@ -19,8 +19,10 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
+from harness.operations._cleanup import Cleanup
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
 from harness.operations._rebuild_progress import REBUILD_VERBS
+from harness.operations._step_records import explain_pending_steps, find_author
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
@@ -34,6 +36,7 @@ from harness.operations.history import (
 )
 from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
+from harness.procedures._pending_steps import PendingSteps
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
@@ -118,18 +121,35 @@ def resume_change(
                 record, procedure, f"resume {word(str(journal))}" if journal_record else "resume"
             )
             notify(f"resuming: {describe_run(record)}")
-            try:
-                outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=record.back)
-            except NothingToDo as done:
-                notify(f"nothing to do: {done.seen}")
-                if is_python_procedure(record.procedure) and record.step:
-                    notify(f"warning: {record.procedure} stopped at step {record.step}; its later steps were not run")
-                locked.restore_election_timers()
+            if find_author(record) and record.is_open and all(run.run_id != record.run_id for run in locked.lock.runs):
+                request = replace(request, pending=PendingSteps.from_record(record))  # Only the journal has the run.
+            result = _resume(locked, record, request, notify)
+            if record.back:
+                return _clean_up(locked, record, result, procedure, settings, notify, back=True)
+            if result.kind is ResultKind.NOTHING_TO_DO:
                 mark_done(locked, record)
-                return ChangeResult(ResultKind.NOTHING_TO_DO)
+            return result
     except DryRunFinished as dry_run:
         return ChangeResult(ResultKind.DRY_RUN, checks=dry_run.checks)
-    return ChangeResult(ResultKind.PLAN_RAN, outcome)
+
+
+def _resume(
+    locked: LockedCluster, record: RunRecord, request: PlanRequest, notify: Callable[[str], None]
+) -> ChangeResult:
+    if find_author(record) and not record.steps_from and request.function is None:
+        notify(f"warning: the remaining steps of {record.procedure} are unknown, and are not run")
+    try:
+        return ChangeResult(ResultKind.PLAN_RAN, locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=record.back))
+    except NothingToDo as done:
+        return _report_final_members(locked, record, done, notify)
+
+
+def _report_final_members(
+    locked: LockedCluster, record: RunRecord, done: NothingToDo, notify: Callable[[str], None]
+) -> ChangeResult:
+    notify(f"{'the members need no change' if record.pending_steps else 'nothing to do'}: {done.seen}")
+    locked.restore_election_timers()
+    return ChangeResult(ResultKind.NOTHING_TO_DO)
 
 
 def abort_change(
@@ -197,42 +217,84 @@ def abort_inactive_run(
                 _require_old_node(record, current)
             record = with_inferred_address(record, current)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
-            is_rollback = back and record.back
-            action = (
-                "resuming the rollback" if is_rollback else "rolling back" if back else "continuing to a safe point"
-            )
-            notify(f"{action}: {describe_run(record)}")
-            try:
-                if is_rollback:
-                    request = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=reconcile)
-                    outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=True)
-                elif back:
-                    outcome = _roll_back(
-                        locked, recorded, replace(rollback_request(record, accept_stall), mend=reconcile), notify
-                    )
-                elif _is_at_safe_point(locked, recorded):
-                    locked.restore_election_timers()
-                    notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
-                    return ChangeResult(ResultKind.SAFE_POINT)
-                else:
-                    outcome = locked.run_plan(
-                        recorded,
-                        should_stop=lambda view, plan: plan.is_safe_to_leave(view),
-                        until=AT_SAFE_POINT,
-                        timeout=SETTLE_TIMEOUT,
-                        back=record.back,
-                    )
-            except NothingToDo as done:
-                notify(f"nothing to do: {done.seen}")
-                locked.restore_election_timers()
-                mark_done(locked, record)
-                return ChangeResult(ResultKind.NOTHING_TO_DO)
+            result = _abort(locked, record, recorded, notify, back=back, accept_stall=accept_stall, reconcile=reconcile)
+            return _clean_up(locked, record, result, procedure, settings, notify, back=back or record.back)
     except DryRunFinished as dry_run:
         return ChangeResult(ResultKind.DRY_RUN, checks=dry_run.checks)
+
+
+def _abort(
+    locked: LockedCluster,
+    record: RunRecord,
+    recorded: PlanRequest,
+    notify: Callable[[str], None],
+    *,
+    back: bool,
+    accept_stall: bool,
+    reconcile: bool,
+) -> ChangeResult:
+    """Continue the run ``record`` to a safe point, or roll it back. ``recorded`` is the request that continues it."""
+    is_rollback = back and record.back
+    action = "resuming the rollback" if is_rollback else "rolling back" if back else "continuing to a safe point"
+    notify(f"{action}: {describe_run(record)}")
+    try:
+        if is_rollback:
+            request = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=reconcile)
+            outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=True)
+        elif back:
+            rollback = replace(rollback_request(record, accept_stall), mend=reconcile)
+            outcome = _roll_back(locked, recorded, rollback, notify)
+        elif _is_at_safe_point(locked, recorded):
+            locked.restore_election_timers()
+            notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
+            return ChangeResult(ResultKind.SAFE_POINT)
+        else:
+            outcome = locked.run_plan(
+                recorded,
+                should_stop=lambda view, plan: plan.is_safe_to_leave(view),
+                until=AT_SAFE_POINT,
+                timeout=SETTLE_TIMEOUT,
+                back=record.back,
+            )
+    except NothingToDo as done:
+        return _report_final_members(locked, record, done, notify)
     if isinstance(outcome.error, StoppedSafe):
         notify(f"{outcome.error.seen}; {resume_advice(record)}")
         return ChangeResult(ResultKind.SAFE_POINT, outcome)
     return ChangeResult(ResultKind.PLAN_RAN, outcome)
+
+
+def _clean_up(
+    locked: LockedCluster,
+    record: RunRecord,
+    result: ChangeResult,
+    procedure: str | None,
+    settings: RunSettings,
+    notify: Callable[[str], None],
+    *,
+    back: bool,
+) -> ChangeResult:
+    """Run the procedure's cleanup steps after a successful abort or rollback, and close a run that has no work left."""
+    if result.kind is ResultKind.PLAN_RAN and result.outcome is not None and result.outcome.error is not None:
+        return result
+    if settings.dry_run:
+        return result
+    is_final = result.kind is not ResultKind.SAFE_POINT
+    pending = PendingSteps.from_record(record)
+    others = PendingSteps(tuple(step for step in pending.steps if step not in pending.select_cleanup().steps))
+    if is_final and others.steps:
+        notify(f"warning: these steps of {find_author(record)} are not run: {others.describe()}")
+    cleanup = Cleanup(locked, record)
+    if find_author(record):
+        cleanup.load(procedure)
+    is_closed = cleanup.run(is_final=is_final, is_rolled_back=back and is_final)
+    if result.kind is not ResultKind.NOTHING_TO_DO:
+        return result
+    if not is_closed:
+        notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
+        return ChangeResult(ResultKind.SAFE_POINT)
+    require_health(locked)
+    return result
 
 
 def _find_current_record(locked: LockedCluster, journal_record: RunRecord) -> RunRecord:
@@ -327,10 +389,13 @@ def _roll_back(
 def mark_done(locked: LockedCluster, record: RunRecord) -> None:
     """Record a run that has no work left as done, even if it was finished manually.
 
-    Raises :class:`StepFailed` if the databases do not become healthy.
+    Raises :class:`StepFailed` if a user's procedure has pending steps, or if the databases do not become healthy.
     """
+    stored = next((run for run in locked.lock.runs if run.run_id == record.run_id), record)
+    if PendingSteps.from_record(stored).has_work(locked.executor.view()):
+        raise explain_pending_steps(stored)
     if record.run_id:
-        locked.lock.save_record(replace(record, state=DONE, ended=utc_now()))
+        locked.lock.save_record(replace(record, state=DONE, ended=utc_now(), pending_steps=()))
     require_health(locked)
 
 
@@ -354,17 +419,19 @@ def request_to_continue(record: RunRecord, procedure: str | None, command: str) 
     """
     request = PlanRequest.from_record(record)
     if procedure is None:
-        if is_python_procedure(record.procedure):
+        if is_python_procedure(author := find_author(record)):
             raise ProcedureNotNamed(
-                f"the run used the Python procedure {record.procedure}",
+                f"the run used the Python procedure {author}",
                 why="ovnswap imports only code that you name on the command line",
-                todo=f"ovnswap {command} --procedure {record.procedure}; "
+                todo=f"ovnswap {command} --procedure {author}; "
                 f"to use the built-in procedure instead: ovnswap {command} --procedure guarded",
             )
         return request
     if not is_python_procedure(procedure):
         return replace(request, procedure=procedure)
     function = PythonProcedure.from_argument(procedure)
+    if record.back and record.procedure == ProcedureName.GUARDED:
+        return request  # A rollback takes only its cleanup steps from the procedure.
     if procedure != record.procedure and infer_verb(function.function) not in ("", record.verb):
         raise BadInput(
             f"{procedure} cannot continue {record.words}", todo=f"specify a procedure that implements {record.verb}"

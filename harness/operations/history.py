@@ -19,6 +19,8 @@ from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
+from harness.operations._step_records import find_author
+from harness.procedures._pending_steps import PendingSteps
 from harness.procedures.advice_tags import NeedsAccess
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in
@@ -69,7 +71,7 @@ def describe_run(record: RunRecord) -> str:
 
 def resume_advice(record: RunRecord) -> str:
     """Return the commands that resume or roll back an incomplete run."""
-    option = procedure_option(record.procedure)
+    option = procedure_option(find_author(record))
     rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record.node) else ""
     return f"to resume: ovnswap resume{option}{rollback}"
 
@@ -134,11 +136,13 @@ def _describe_stopped_change(
     record: RunRecord, view: ClusterView, executor: KubernetesExecutor
 ) -> IncompleteChange | None:
     """Return how to resume or roll back the run ``record``, or None if it has no work left."""
-    option = procedure_option(record.procedure)
+    option = procedure_option(find_author(record))
     try:
         can_resume = _can_plan_continue(record, view, executor)
-    except NothingToDo:  # The change has since been completed manually.
-        return None
+    except NothingToDo:  # The members are final, possibly because the change was completed manually.
+        if not (pending := PendingSteps.from_record(record)).has_work(view):
+            return None
+        record, can_resume = replace(record, said=f"these steps were not run: {pending.describe()}"), True
     except OvnswapError as error:
         can_resume = _needs_only_files(record, error.todo)
     # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
@@ -213,7 +217,7 @@ def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
         view = with_backups(executor.view(), [record])
         build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, executor.files)
     except OvnswapError as error:
-        return isinstance(error, NothingToDo)
+        return isinstance(error, NothingToDo) and not record.pending_steps
     return False
 
 

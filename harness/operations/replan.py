@@ -46,7 +46,7 @@ def replan(
             saved_plan.bound.describe_difference(view, uid) if saved_plan.bound is not None and not in_lab else ""
         )
         for target in (saved_plan.old, saved_plan.new):
-            if target is not None and (location := target.describe_mismatch(view)):
+            if target is not None and not request.resumes_stored_plan and (location := target.describe_mismatch(view)):
                 mismatch = f"the plan is for {target.node} at {target.address}, which {location}"
         if mismatch:
             raise PlanStale(
@@ -54,6 +54,8 @@ def replan(
                 why="the plan was created for a different cluster",
                 todo="create a new plan from this cluster",
             )
+    if request.resumes_stored_plan:
+        saved_plan = None  # Only its remaining steps are used, so the digests differ.
     try:
         plan = build_plan_with_remedies(request, view, inspect_files)
     except NothingToDo:

@@ -53,6 +53,8 @@ class RunSettings:
     """The ID in the journal and the lock. By default, each run gets a new one."""
     accepted: tuple[Acceptance, ...] = ()
     """The values of ``--accept-finding``. The journal records them."""
+    allow_commands: bool = False
+    """Whether the command steps of a saved plan may run on this machine."""
 
     def with_run_id(self) -> RunSettings:
         """Return these settings, with a newly generated ``run_id`` if none is set."""

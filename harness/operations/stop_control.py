@@ -20,7 +20,7 @@ from harness.errors import BadInput, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.procedures.steps import FoundCluster
+from harness.procedures.steps import FoundCluster, RunCommand
 from harness.procedures.steps.legacy_titles import find_step_number
 from harness.runner.write_probe import probe_failure
 from harness.util.quoting import clean
@@ -216,8 +216,9 @@ class RunControl:
         )
         if number > self._until and is_safe_point:
             return f"--until requested a stop after step {self._until}"
-        if self.conditions.ask and not self.reason and not self.plan.steps[number - 1].read_only:
-            title = clean(self.plan.steps[number - 1].title)
+        step = self.plan.steps[number - 1]
+        if self.conditions.ask and not self.reason and (isinstance(step, RunCommand) or not step.read_only):
+            title = clean(step.title)
             safety_note = "safe to stop here" if is_safe_point else "not safe to stop here"
             question = f"step {number} of {len(self.plan.steps)}: {title} ({safety_note}). Continue?"
             if self._confirm_step is None or not self._confirm_step(question):

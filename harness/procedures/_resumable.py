@@ -3,39 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from functools import WRAPPER_ASSIGNMENTS
 from inspect import signature
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
-from harness.cluster.preflight import WARN, Check
 from harness.cluster.procedure_names import PlanVerb
-from harness.errors import OvnswapError
-from harness.procedures import guarded, steps
+from harness.procedures import guarded
+from harness.procedures._handover import hand_over
 from harness.procedures.membership import PlanOptions
-from harness.procedures.plan import HANDOVER, Plan
+from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.python_procedure import infer_verb
-from harness.procedures.steps import Step
-
-_MEMBERSHIP_STEPS = (
-    *(steps.AwaitInOrder, steps.AwaitNotReady, steps.AwaitPodOn, steps.AwaitVoter, steps.CheckStatus),
-    *(steps.ConfirmAddresses, steps.ConfirmEnd, steps.ConfirmJoined, steps.ConfirmKicked),
-    *(steps.SetMinReadySeconds, steps.PauseRollout, steps.ResumeRollout, steps.RolloutStatus, steps.RollNextPod),
-    *(steps.KeepPodForLast, steps.KeepTogether, steps.Scale, steps.ScaleIn, steps.MakeRoom, steps.Label, steps.Unlabel),
-    *(steps.Kick, steps.Remove, steps.ClearFiles, steps.SetEnv, steps.AwaitClients, steps.RestartOutdated),
-    *(steps.CheckDirectory, steps.RemoveDirectory, steps.ListPods, steps.ShowStatus),
-)
-"""The steps whose work the guarded procedure does too, if they concern ovn-central or its addresses."""
 
 
 def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
     """Make a procedure survive interruptions and node failures, without code for resuming.
 
     The function's plan is used if the cluster is healthy and the members, labels and addresses are still unchanged.
-    Otherwise, the guarded procedure does the change, followed by the function's steps after its last membership step.
-    That plan has a ``HANDOVER`` warning, which lists the function's other steps that it skips.
+    Otherwise, the guarded procedure changes the members, and the function's own steps are inserted into its plan. That
+    plan has a ``HANDOVER`` warning.
     """
     verb = infer_verb(function.__name__)
     if not verb:
@@ -56,7 +43,7 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
 
         if not (reason := _explain_handover(view, verb, nodes, chosen)):
             return build_own_plan()
-        return _hand_over(getattr(guarded, verb)(view, *nodes, chosen), build_own_plan, view, reason)
+        return hand_over(getattr(guarded, verb)(view, *nodes, chosen), build_own_plan, view, reason)
 
     # functools.wraps would also copy the signature, and ovnswap would then omit the options.
     for name in WRAPPER_ASSIGNMENTS:
@@ -88,60 +75,3 @@ def _explain_handover(view: ClusterView, verb: str, nodes: Sequence[str], option
         and (new is None or new.address not in listed)
     )
     return "" if is_unchanged else "the change is partially applied"
-
-
-def _hand_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView, reason: str) -> Plan:
-    """Return the guarded ``plan`` with the procedure's own checks and final steps, and a warning about the rest."""
-    seen = f"the guarded procedure takes over from this procedure, because {reason}"
-    try:
-        own_plan = build_own_plan()
-    except OvnswapError:
-        raise  # The procedure has declined the request on purpose.
-    except Exception as error:
-        skipped = f"all other steps, which are unknown because the function raised {type(error).__name__} in this state"
-        return replace(plan, checks=(*plan.checks, _build_warning(seen, (skipped,))))
-    own_steps = tuple(own_plan.steps)
-    changes = [index for index, step in enumerate(own_steps) if _is_membership_step(step, view) and not step.read_only]
-    end = max(changes, default=-1) + 1
-    final_steps = [step for step in own_steps[end:] if not _is_membership_step(step, view)]
-    unmatched, skipped_steps = list(plan.steps), []
-    for step in own_steps[:end]:
-        if step in unmatched:
-            unmatched.remove(step)
-        elif not (_is_membership_step(step, view) or step.satisfied(view)):
-            skipped_steps.append(_describe_step(step))
-    checks = (*plan.checks, *own_plan.checks, _build_warning(seen, tuple(skipped_steps)))
-    return replace(plan, steps=(*plan.steps, *final_steps), checks=checks)
-
-
-def list_unfinished_steps(remaining: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
-    """Return the author's steps among ``remaining`` that no rerun executes, because the change itself is complete."""
-    return tuple(
-        _describe_step(step) for step in remaining if not (_is_membership_step(step, view) or step.satisfied(view))
-    )
-
-
-def _describe_step(step: Step) -> str:
-    return f"{type(step).__name__} at {step.origin}" if step.origin else step.title
-
-
-def _build_warning(seen: str, skipped: tuple[str, ...]) -> Check:
-    if not skipped:
-        return Check(HANDOVER, WARN, seen, "it uses its own order for the membership steps, and skips no other step")
-    why = f"it uses its own order for the membership steps, and skips: {'; '.join(skipped)}"
-    return Check(
-        HANDOVER, WARN, seen, why, "if an earlier run has not done these steps, do them manually", evidence=skipped
-    )
-
-
-def _is_membership_step(step: Step, view: ClusterView) -> bool:
-    clients = lookup.find_clients(view)
-    if isinstance(step, steps.DeletePods):
-        return any(client.app == step.app for client in clients)
-    workloads = (CENTRAL, *(client.name for client in clients))
-    return (
-        isinstance(step, _MEMBERSHIP_STEPS)
-        and getattr(step, "workload", CENTRAL) in workloads
-        and getattr(step, "variable", "NODE_IPS") in ("NODE_IPS", "OVN_DB_IPS")
-        and getattr(step, "key", view.label[0]) == view.label[0]
-    )

@@ -74,7 +74,7 @@ class PlanOptions:
 def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.remove`, without searching for fixes if it is blocked."""
     node = lookup.find_old_node(view, name)
-    if not _is_referenced(_select_relevant(view, options), node):
+    if not (view.has_final_steps or _is_referenced(_select_relevant(view, options), node)):
         raise NothingToDo(_describe_non_member(view, node), todo="run ovnswap status to list the members")
     return _build_validated_plan(view, node, None, options)
 
@@ -82,7 +82,7 @@ def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
 def plan_addition(view: ClusterView, name: str, options: PlanOptions) -> Plan:
     """Return the plan of :func:`harness.procedures.guarded.add`, without searching for fixes if it is blocked."""
     node = lookup.find_node(view, name)
-    if _is_fully_added(_select_relevant(view, options), node):
+    if not view.has_final_steps and _is_fully_added(_select_relevant(view, options), node):
         raise NothingToDo(f"node {name} ({node.address}) is already an ovn-central member", todo="ovnswap status")
     return _build_validated_plan(view, None, node, options)
 
@@ -97,7 +97,7 @@ def plan_replacement(view: ClusterView, old: str, new: str, options: PlanOptions
         raise BadInput(f"{old} cannot replace itself", why=why, todo=todo)
     if not _is_referenced(relevant, old_node):
         problem, todo = _describe_non_member(view, old_node), "run ovnswap status to list the members"
-        if _is_fully_added(relevant, new_node):
+        if not view.has_final_steps and _is_fully_added(relevant, new_node):
             raise NothingToDo(problem, todo=todo)
         if not _is_referenced(relevant, new_node):
             # A recovery may have removed the old node during this replacement, which then cannot be resumed.

@@ -201,7 +201,8 @@ def _normalize(plan: Plan, view: ClusterView) -> Plan:
     for number, step in enumerate(plan.steps, 1):
         if not isinstance(step, Step) or not type(step).__module__.startswith(f"{steps.__name__}."):
             raise BadInput(
-                f"step {number} is a {type(step).__name__}, not an instance of a class in harness.procedures.steps"
+                f"step {number} is a {type(step).__name__}, not an instance of a class in harness.procedures.steps; "
+                "to run your own program, use steps.RunCommand"
             )
     loaded = load(json.dumps(plan.as_dict()), "the result")
     for number, (step, original) in enumerate(zip(loaded.steps, plan.steps, strict=True), 1):

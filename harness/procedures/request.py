@@ -15,12 +15,14 @@ from harness.cluster.database_copy import inspect_nodes
 from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
-from harness.errors import BadInput, Refused
+from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
+from harness.procedures._handover import drop_finished_steps, hand_over, plan_final_steps
+from harness.procedures._pending_steps import PendingSteps
 from harness.procedures._recovery.resume_restore import RESUMED
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
 from harness.procedures.plan import Plan, Target, is_python_procedure
-from harness.procedures.planning._step_checks import STALL
+from harness.procedures.planning._step_checks import STALL, find_permanent_refusals
 from harness.procedures.planning.python_preflight import generate_plan, recheck_stored_plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.planning.validation import MENDED
@@ -80,6 +82,13 @@ class PlanRequest:
     """For ``restore``, the function that reads the difference from the running database. It is never stored."""
     defer_ovs_restart: bool = field(default=False, repr=False)
     """Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum."""
+    pending: PendingSteps | None = field(default=None, repr=False, compare=False)
+    """The own steps of a user's procedure that an unfinished run of this change has left."""
+
+    @property
+    def resumes_stored_plan(self) -> bool:
+        """Whether the pending steps must be taken from a saved plan, because the procedure's code is not available."""
+        return bool(self.pending and self.pending.steps and self.function is None and (self.given or self.saved))
 
     @property
     def accepts_outage(self) -> bool:
@@ -188,7 +197,7 @@ def _find_gone_nodes(plan: Plan) -> tuple[str, ...]:
 _RECORDED_FIELDS = tuple(
     entry.name
     for entry in fields(PlanRequest)
-    if entry.name not in ("given", "saved", "function", "is_resumed", "offline", "compare_backup")
+    if entry.name not in ("given", "saved", "function", "is_resumed", "offline", "compare_backup", "pending")
 )
 
 
@@ -210,6 +219,8 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
     """
     if wanted.given is None:
         _require_no_restore_outage(wanted, view)
+    if wanted.pending is not None and (wanted.function is not None or wanted.resumes_stored_plan):
+        return _plan_remaining_steps(wanted, wanted.pending, view, cache(look))
     if wanted.given is None and _has_lost_old_node(wanted, view):
         return _plan_by_address(wanted, view, look)
     if is_python_procedure(wanted.procedure):
@@ -224,6 +235,35 @@ def build_reference_plan(request: PlanRequest, view: ClusterView, inspect_files:
     """Return the plan of ovnswap's own (guarded) procedure for the same operation and nodes as ``request``."""
     reference = replace(request, procedure=ProcedureName.GUARDED, given=None, saved=None, function=None)
     return build_plan(reference, view, inspect_files)
+
+
+def _plan_remaining_steps(
+    request: PlanRequest, pending: PendingSteps, view: ClusterView, read_files: FileInspector
+) -> Plan:
+    """Return the plan that continues a run of a user's procedure, also if the members are already final."""
+
+    def build_guarded_plan(current: ClusterView) -> Plan:
+        return replace(build_reference_plan(request, current, read_files), procedure=request.procedure)
+
+    def build_own_plan(current: ClusterView) -> Plan:
+        if request.function is None:
+            stored = request.given or request.saved
+            assert stored is not None
+            return replace(stored, checks=find_permanent_refusals(stored))
+        node = request.node_address if _has_lost_old_node(request, view) else request.node
+        nodes = (node, request.spare) if request.verb == PlanVerb.REPLACE else (node,)
+        return request.function.call(request.verb, current, nodes, _build_guarded_options(request, view, read_files))
+
+    try:
+        if request.function is not None:
+            plan = build_plan(replace(request, pending=None), view, read_files)
+        else:
+            plan = hand_over(build_guarded_plan(view), lambda: build_own_plan(view), view, "a saved plan cannot adapt")
+    except NothingToDo:
+        if (final := plan_final_steps(view, pending, build_guarded_plan, build_own_plan, read_files)) is None:
+            raise
+        return final
+    return drop_finished_steps(plan, view, pending)
 
 
 def _require_no_restore_outage(request: PlanRequest, view: ClusterView) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 
+from harness.cluster._commands import require_command_log
 from harness.cluster.health import margin
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Inconclusive, Interrupted, StepFailed
@@ -59,10 +60,13 @@ class Exposure:
 def measure_exposure(case: Case) -> Exposure:
     """Simulate ``case`` without faults and return its exposure, up to the first failed step if there is one.
 
+    Each command step takes its whole timeout, because its real duration is unknown.
+
     Raises :class:`BadInput` or :class:`Refused` if the run cannot start.
     """
     with closing(open_lab(case)) as lab:
         log = ToleranceLog(lab)
+        require_command_log(lab).are_slow = True
 
         def watch(progress: Progress) -> None:
             if progress.kind == "started":

@@ -158,7 +158,8 @@ class Rehearsal:
     def untested_steps(self) -> list[int]:
         """Return the steps that modify the cluster and were not tested with every selected fault type."""
         tried = self.tally.tried
-        return [step for step in sorted(self.changing) if any((step, name) not in tried for name in self.troubles)]
+        names = set(self.troubles).difference(fault.name for fault in fault_catalogue.COMMAND_FAULTS)
+        return [step for step in sorted(self.changing) if any((step, name) not in tried for name in names)]
 
     @property
     def verdict(self) -> str:
@@ -254,9 +255,12 @@ class RehearsalCases:
         The runs are ordered so that the early ones already cover all steps.
         """
         case, sources = request.case, fault_plans.schedules(request.schedules, request.case.seed)
-        singles = single_faults.single_faults(case, injection_points, request.faults)
+        faults = request.faults
+        if not (request.has_explicit_faults or request.pairs) and any(p.is_before_command for p in injection_points):
+            faults = (*faults, *fault_catalogue.COMMAND_FAULTS)
+        singles = single_faults.single_faults(case, injection_points, faults)
         matrix = len(fault_step_combinations(singles))
-        names = tuple(fault.name for fault in request.faults)
+        names = tuple(fault.name for fault in faults)
         changing = {point.step: point.title for point in injection_points if point.position is Position.DURING}
         if request.pairs == "all":
             all_pairs = fault_plans.all_pairs(case, injection_points, request.faults, sources)

@@ -16,7 +16,7 @@ from harness.cluster.addresses import host_of, is_ip
 from harness.errors import BadInput
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning import lookup
-from harness.procedures.steps import Step, from_dict
+from harness.procedures.steps import RunCommand, Step, from_dict
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 
@@ -95,7 +95,8 @@ def _addresses(plan: Plan) -> list[str]:
     For an exported plan, the steps as originally exported come first. A user's edits then do not change the order in
     which addresses are mapped to the other cluster.
     """
-    values = (value for step in (*(plan.exported_steps or ()), *plan.steps) for value in step.as_dict().values())
+    steps = (step for step in (*(plan.exported_steps or ()), *plan.steps) if not isinstance(step, RunCommand))
+    values = (value for step in steps for value in step.as_dict().values())
     items = (item for value in values for item in (value if isinstance(value, list) else [value]))
     return [item for item in items if isinstance(item, str) and host_of(item) == item and is_ip(item)]
 

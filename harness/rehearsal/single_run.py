@@ -26,10 +26,9 @@ from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import Violation
 from harness.procedures import mutations
-from harness.procedures._resumable import list_unfinished_steps
+from harness.procedures._pending_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import Step
 from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal._waiver import StallWaiver
@@ -231,9 +230,8 @@ class RehearsalRun:
         self._history: History | None = None
         self._has_healed = False
         self._skipped_steps: tuple[str, ...] | None = None
-        self._steps: tuple[Step, ...] = ()
-        self._remaining: tuple[Step, ...] = ()
-        """The steps of a user's procedure in the latest attempt, and those of them that have not finished."""
+        self._tracker: StepTracker | None = None
+        """The pending steps of a user's procedure, while its run is unfinished."""
         self._has_lost_quorum_permanently = False
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
@@ -280,6 +278,10 @@ class RehearsalRun:
             return bool(case.hits or case.spec.down or faulty_nodes(case.spec))
         return is_guarded(case.wanted.procedure)
 
+    @property
+    def _pending(self) -> PendingSteps | None:
+        return self._tracker.pending if self._tracker is not None else None
+
     def _attempt(self) -> None:
         """Create the plan, run it once and record the outcome."""
         if self._export_operator is not None:
@@ -296,15 +298,13 @@ class RehearsalRun:
                 raise
             self._trace.record_planning_error(self._lab.now(), error)
             # On a retry, an error from planning means that the work is complete or that the command cannot be rerun.
-            if isinstance(error, NothingToDo) and (left := list_unfinished_steps(self._remaining, self._lab.view())):
-                self._add_skipped_steps(left, f"the change is complete, so the rerun skips: {'; '.join(left)}")
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
         if (handover := plan.handover) is not None and not plan.refusals:
             self._add_skipped_steps(handover.evidence, f"{handover.seen} ({handover.why})")
-        self._steps = plan.steps if is_python_procedure(plan.procedure) else ()
-        self._remaining = self._steps
+        if is_python_procedure(plan.procedure) and not plan.refusals:
+            self._tracker = StepTracker(plan, self._lab.view(), self._pending)
         self._waiver.start_attempt(plan.steps)
         attempt = session.attempt(plan, watch=self._watch, pace=Pace(self._case.pace))
         if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
@@ -316,8 +316,8 @@ class RehearsalRun:
         self._timeline.log_event(self._lab.now(), event)
 
     def _watch(self, progress: Progress) -> None:
-        has_ended = progress.kind in ("done", "skipped")
-        self._remaining = self._steps[progress.number if has_ended else progress.number - 1 :]
+        if self._tracker is not None and progress.kind in ("done", "skipped"):
+            self._tracker.finish(progress.number)
         self._waiver.watch(progress)
         self._injector.watch(progress)
 
@@ -327,7 +327,7 @@ class RehearsalRun:
         if is_rerun and is_guarded(self._request.procedure) and self._request.verb in MEMBERSHIP_VERBS:
             view = add_file_damage(self._lab, view)  # A fault may have damaged a file, and `apply` would detect that.
         # A real rerun finds the address of a deleted Node in the run record.
-        request = replace(self._request, node_address=self._injector.deleted_address)
+        request = replace(self._request, node_address=self._injector.deleted_address, pending=self._pending)
         try:
             plan = build_plan(request, view, self._lab.files)
         except Refused as error:
@@ -338,6 +338,12 @@ class RehearsalRun:
         return mutations.apply_mutation(plan, self._case.mutation, view) if self._case.mutation else plan
 
     def _record_outcome(self, outcome: str, reason: str, action_count: int = 0) -> None:
+        if outcome == "done" and self._tracker is not None:
+            if (error := self._tracker.check_end(self._lab.view())) is None:
+                self._tracker = None
+            else:
+                outcome, reason = "stopped", str(error)
+                self._trace.record_planning_error(self._lab.now(), error)
         self._outcomes.append(outcome)
         if self._recorder is not None:
             self._recorder.end_attempt(outcome)
@@ -363,6 +369,8 @@ class RehearsalRun:
                 self._export_operator = None
                 self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)
                 action = "finishes the change with ovnswap apply"
+            elif replace(self._request, pending=self._pending).resumes_stored_plan:
+                action = "applies the saved plan again"
             elif self._case.hits and is_python_procedure(self._request.procedure) and self._request.function is None:
                 # Only the saved steps of this Python procedure are available, not its code. They cannot adapt to a
                 # partially applied change, so resume with the built-in procedure.

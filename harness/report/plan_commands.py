@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact
 from harness.procedures.safety_rules import SafetyRule
-from harness.procedures.steps import AwaitInOrder, Label, Step, Unlabel
+from harness.procedures.steps import AwaitInOrder, Label, RunCommand, Step, Unlabel
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
@@ -71,10 +71,11 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
     """Return the commands of each step as plain strings, with the expected results in trailing comments."""
     steps = tuple(steps)
     is_documented = _is_documented_procedure(steps)
+    first_check = next((index for index, step in enumerate(steps) if not isinstance(step, RunCommand)), 0)
     lines_by_step: list[tuple[str, ...]] = []
     for step, projected in zip(steps, project_views(steps, view), strict=True):
         lines, knows_label = step.commands(projected), projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
-        if isinstance(step, Label | Unlabel) and not is_documented and not knows_label:
+        if isinstance(step, Label | Unlabel) and step.key == view.label[0] and not is_documented and not knows_label:
             # The input did not show which label ovn-central uses or which nodes have it, so let the operator verify the
             # labeled nodes. An extra node could receive a member's pod, and a member without the label could not
             # restart.
@@ -85,7 +86,7 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
                 _list_labeled_nodes_command(projected, names),
             )
         # If the input lacked the storage status or the node labels, add commands that check them to the first step.
-        elif not lines_by_step and not is_documented:
+        elif len(lines_by_step) == first_check and not is_documented:
             pods = len([pod for pod in projected.pods_of(CENTRAL) if pod.active and pod.node is not None])
             for database in () if projected.knows(Fact.STORAGE) else DATABASES:
                 query = in_each_pod(
@@ -114,7 +115,12 @@ def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ..
 
     def undo(step: Step, projected: ClusterView) -> str:
         line = step.undo(projected)
-        if isinstance(step, Label | Unlabel) and not is_documented and not view.knows(Fact.LABEL):
+        if (
+            isinstance(step, Label | Unlabel)
+            and step.key == view.label[0]
+            and not is_documented
+            and not view.knows(Fact.LABEL)
+        ):
             line = _label_command(step.node, isinstance(step, Unlabel))
         return clean("; ".join(_insert_lookups([line], view)))
 

@@ -19,6 +19,7 @@ from harness.procedures.steps import (
     Remove,
     RemoveStale,
     RestoreBackup,
+    RunCommand,
     SetEnv,
     Step,
 )
@@ -176,6 +177,9 @@ def format_rollback(plan: Plan) -> list[str]:
         rollback += [f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}"]
     for number, _ in [pair for pair in steps if isinstance(pair[1], Backup)][:1]:
         rollback += [f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE`."]
+    for number, step in steps:
+        if isinstance(step, RunCommand) and step.cleanup:
+            rollback.append(f"Step {number} is a cleanup step. It must also run if the change is abandoned.")
     return rollback
 
 

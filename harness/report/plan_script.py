@@ -29,6 +29,7 @@ from harness.procedures.steps import (
     Remove,
     ResumeRollout,
     RollNextPod,
+    RunCommand,
     Step,
     StopCentral,
 )
@@ -81,10 +82,13 @@ _FUNCTION_FILES = (
     "repair",
     "recovery",
     "clients",
+    "commands",
     "steps",
 )
 """The files in ``plan_functions``, in the order in which their functions appear in a script."""
 REQUIRED_FUNCTIONS = ("step", "phase", "note")
+_JSON_SYNTAX = str.maketrans('"\\{}', "'/()")
+"""Replacements for the characters that would damage the run record, into which the script pastes a step's title."""
 _PIN_CALL = 'pin_cluster "$2"'
 
 
@@ -129,9 +133,12 @@ def render_script(
     namespace, *variables = variable_assignments(plan.steps, view)
     body = [helpers, namespace, *_identity_assignments(plan, view), *record]
     body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
+    if cleanup_steps := _find_cleanup_steps(plan):
+        body.append(f"cleanup_steps={word(cleanup_steps)}")
     body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", "next=${1:-1}"]
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
-    commands = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, commands, strict=True))
+    titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
+    commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))
     body += _step_lines(rows, commands, rollback_commands(plan.steps, view), durations)
     body += [
         f'[ "$next" -le {len(rows)} ] ||',
@@ -157,8 +164,15 @@ def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:
 
 def _select_stop_handler(plan: Plan) -> str:
     """Return the shell function that protects the cluster when the script stops early, or "" if none is needed."""
+    if _find_cleanup_steps(plan):
+        return "remind_cleanup"
     is_change = plan.verb in (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR)
     return "protect_cluster" if is_change and is_guarded(plan.procedure) else ""
+
+
+def _find_cleanup_steps(plan: Plan) -> str:
+    numbered = enumerate(plan.steps, 1)
+    return ", ".join(str(number) for number, step in numbered if isinstance(step, RunCommand) and step.cleanup)
 
 
 def _find_paused_steps(steps: Sequence[Step]) -> Iterator[int]:
@@ -223,15 +237,19 @@ def step_calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
         return tuple(
             _manual_call(step, lines, view) for step, lines in zip(steps, step_commands(steps, view), strict=True)
         )
+    first = next((index for index, step in enumerate(steps) if not isinstance(step, RunCommand)), 0)
     numbered = enumerate(zip(steps, project_views(steps, view), step_commands(steps, view), strict=True))
     return tuple(
-        step.called(projected, first=not index) or add_precondition(step, projected, _manual_call(step, lines, view))
+        step.called(projected, first=index == first)
+        or add_precondition(step, projected, _manual_call(step, lines, view))
         for index, (step, projected, lines) in numbered
     )
 
 
 def _manual_call(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
     """Return a call that runs or displays the step's literal commands. The operator verifies the result."""
+    if isinstance(step, RunCommand):
+        return step.called(view, first=False)
     lines = [line for line in lines if not line.rule]  # The script has its own functions for the safety rules.
     command = "; ".join(line.command for line in lines)
     if execution_node(step, command):

@@ -17,6 +17,7 @@ from harness.procedures.steps import (
     RestartRollout,
     ResumeRollout,
     RolloutStatus,
+    RunCommand,
     SetEnv,
     Step,
 )
@@ -184,6 +185,10 @@ def header_lines(
             ]
     if plan.refusals and not details:
         return lines
+    for number, step in enumerate(plan.steps, 1):
+        if isinstance(step, RunCommand):
+            label = "cleanup:" if step.cleanup else "runs:"
+            lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}:  {step.command_line}"))
     for note in plan.notes:
         lines += _labeled_lines("note", note)
     text = f"fewest server failures tolerated: {format_lowest_tolerance(rows)}" if rows else ""

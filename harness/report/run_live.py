@@ -15,6 +15,7 @@ from rich.live import Live
 from rich.text import Text
 
 from harness.procedures.plan import Plan
+from harness.procedures.steps import RunCommand
 from harness.rehearsal.durations import format_clock, format_minutes
 from harness.report._heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
@@ -76,7 +77,7 @@ class PlainReporter(Reporter):
             self._print_event(replace(progress, kind="waiting", at=progress.at + seconds))
 
     def _print_event(self, progress: Progress) -> None:
-        if progress.kind == "started" and progress.step.read_only:
+        if progress.kind == "started" and progress.step.read_only and not isinstance(progress.step, RunCommand):
             return  # A read-only step cannot cause harm, so reporting its outcome is enough.
         if progress.kind in ("restarted", "note"):
             for line in f"[{progress.at:6.1f} s] {_indented_log(progress)}".split("\n"):

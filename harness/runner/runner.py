@@ -25,6 +25,7 @@ from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
+from harness.procedures.steps._command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.runner._election_timers import TimerOverride
@@ -192,6 +193,8 @@ class Runner:
             seen = f"stopped after step {len(self._outcomes)} of {len(self._plan.steps)}"
             raise Interrupted(seen, why=why, todo=self._resume_advice()) from None
         except OvnswapError as error:
+            if isinstance(error, CommandFailed):
+                error.todo = f"fix the cause; {self._resume_advice()}"
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
@@ -277,8 +280,8 @@ class Runner:
         attempt = 1
         while True:
             view = self._await_precondition(number, step, view)
+            self._has_acted |= isinstance(step, RunCommand) or not step.read_only
             if not step.read_only:
-                self._has_acted = True
                 self._step_in_progress = step
             with self._executor.acting():
                 reply = step.act(self._executor, view)

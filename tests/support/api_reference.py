@@ -18,6 +18,7 @@ STEP_GROUPS = {
     "leadership": "Control leadership",
     "documented": "Commands from the Kube-OVN documentation",
     "manual": "Other runbook commands",
+    "_command": "Run your own program",
     "repair": "Repair a member",
     "recover": "Recover a database",
     "_restore": "Restore a backup",

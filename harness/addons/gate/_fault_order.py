@@ -15,9 +15,11 @@ from typing import NamedTuple
 
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.rehearsal.case import PlannedFault, Position
+from harness.rehearsal.faults.catalogue import COMMAND_FAULTS
 from harness.rehearsal.search.single_faults import InjectionPoint
 
 INTERRUPTION = "operator-dies"
+_COMMAND_FAULTS = tuple(fault.name for fault in COMMAND_FAULTS)
 _LASTING_FAULTS = ("node-loss", "slow-start")
 """The faults that outlast most procedures, so that a resumed run meets them too."""
 _DISABLING_FAULTS = (*_LASTING_FAULTS, "restart", "says-ready", "partition", "nb-only", "sb-only", "disk-full")
@@ -70,8 +72,11 @@ def order_faults(
     lasting = (fault for fault in effective if fault.trouble == "node-loss" or _is_slow_from_start(fault))
     groups = {
         Priority.CHANGED_STEP: _alternate_types(_keep_first(at_changes, lambda fault: (fault.step, fault.trouble))),
-        Priority.INTERRUPTION: _put_new_first(
-            _keep_first(interruptions, lambda fault: fault.step), lambda fault: sites[fault].state
+        Priority.INTERRUPTION: _alternate_types(
+            [
+                *_put_new_first(_keep_first(interruptions, lambda fault: fault.step), lambda fault: sites[fault].state),
+                *(fault for fault in faults if fault.trouble in _COMMAND_FAULTS),
+            ]
         ),
         Priority.BEFORE_STOP: _alternate_types(
             [

@@ -170,7 +170,8 @@ def generate_single_fault_cases(
     def order_cases(variant: ClusterVariant) -> list[tuple[Priority, StageCase]]:
         case, changed = subject.case(variant), changed_steps.get(variant, ())
         points = _find_injection_points(case)
-        faults = single_faults.list_single_faults(points, select_gate_faults(selection.faults))
+        types = [*select_gate_faults(selection.faults), *(() if selection.faults else fault_catalogue.COMMAND_FAULTS)]
+        faults = single_faults.list_single_faults(points, types)
         ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), changed, str(variant))
         count = len({(fault.step, fault.trouble) for fault in ordered})
         return [

@@ -19,7 +19,7 @@ from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.lab_spec import build_lab_spec
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, run_options
-from harness.cli.options.run import RunOptions, control_options, run_output_options
+from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.options.verbs import FileGroup, adapt_lab_to_request, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
@@ -157,5 +157,8 @@ def _plan_from_files(source: ClusterSource, request: PlanRequest, executor: Exec
 add_verbs(apply, _options, _apply)
 apply.add_command(apply_stop)
 add_saved_plan_command(
-    apply, _options, _apply, "Run a saved plan, provided that the cluster has not changed since it was created."
+    apply,
+    combine_options(_options, allow_commands_option),
+    _apply,
+    "Run a saved plan, provided that the cluster has not changed since it was created.",
 )

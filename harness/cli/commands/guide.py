@@ -16,7 +16,7 @@ from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, source_options
-from harness.cli.options.run import RunOptions, control_options, run_output_options
+from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
@@ -25,15 +25,18 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply as operate
+from harness.operations._local_commands import allow_commands
 from harness.operations._rebuild_progress import add_initial_progress
 from harness.operations._start_checks import add_start_checks
+from harness.operations._step_records import StepRecorder, with_pending_steps
 from harness.operations.apply import check_release
 from harness.operations.execution import create_run_record
+from harness.procedures._pending_steps import PendingSteps
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
-from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, SetAside, Step
+from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, RunCommand, SetAside, Step
 from harness.procedures.steps.command_lines import find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._check_commands import move_leader_off
 from harness.report._port_text import format_port_lines
@@ -107,6 +110,9 @@ class _Walkthrough:
         view, files = self.read_cluster()
         if self.locked is not None:
             view = replace_fields(view, unfinished_run=unfinished(self.locked.lock.runs))
+            self.request = with_pending_steps(self.request, self.locked.lock.runs, print_message)
+        else:  # A file does not show which of the author's own steps have run.
+            self.request = replace(self.request, pending=PendingSteps(is_known=False))
         uid = self.locked.executor.installation.uid if self.locked is not None else ""
         fingerprint = self.saved.bound if self.saved is not None else None
         if fingerprint is not None and (mismatch := fingerprint.describe_difference(view, uid)):
@@ -127,6 +133,10 @@ class _Walkthrough:
             raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)
         for line in check_lines([check for check in plan.checks if check not in known_checks]):
             print_message(line)
+        if self.locked is not None:
+            has_consent = self.request.function is not None or options.allow_commands
+            # The operator can run a program on another machine, so it need not be installed here.
+            allow_commands(self.locked.executor, plan, print_message, has_consent=has_consent, has_started=True)
         with self._record_progress(plan, view, options) as note:
             for number, step in enumerate(plan.steps, 1):
                 note(number, step)
@@ -150,25 +160,34 @@ class _Walkthrough:
         if not any(isinstance(step, CompareBackup) for step in plan.steps):  # A new restore is tracked by its steps.
             record = add_initial_progress(record, plan, view, is_resumed=False)
         started: list[tuple[int, Step]] = []
+        own_steps = StepRecorder(record, plan, view, self.request.pending, lock.save_record)
+
+        def is_recorded() -> bool:
+            return any(run.run_id == record.run_id for run in lock.runs)
 
         def note(number: int, step: Step) -> None:
             started.append((number, step))
             lock.current_step = f"{number}/{len(plan.steps)} {step.title}"
-            if not step.read_only and lock.runs[-1:] != (record,):
-                lock.save_record(record)
+            own_steps.finish(number - 1)
+            if (isinstance(step, RunCommand) or not step.read_only) and not is_recorded():
+                lock.save_record(own_steps.update(record))
 
+        error = None
         try:
             yield note
         finally:
-            if lock.runs[-1:] == (record,):
+            if is_recorded():
                 number, step = started[-1]
                 done = number > len(plan.steps)
                 safe = done or number == 1 or compute_safe_points(plan.steps)[number - 2]
                 step_label = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
                 state, message = (DONE, "") if done else (STOPPED, "the operator quit the guide")
-                lock.save_record(
-                    replace_fields(record, state=state, ended=utc_now(), step=step_label, safe=safe, said=message)
-                )
+                if done and (error := own_steps.check_end(self.locked.executor.view())):
+                    state, message = STOPPED, error.seen
+                ended = replace_fields(record, state=state, ended=utc_now(), step=step_label, safe=safe, said=message)
+                lock.save_record(own_steps.update(ended))
+        if error is not None:
+            raise error
 
     def _prompt_until_done(self, plan: Plan, number: int, step: Step) -> bool:
         """Prompt until the step is done or skipped. Return False if the operator quits."""
@@ -341,4 +360,6 @@ def _format_step(
 
 
 add_verbs(guide, _options, _guide)
-add_saved_plan_command(guide, _options, _guide, "Walk through a saved plan interactively.")
+add_saved_plan_command(
+    guide, combine_options(_options, allow_commands_option), _guide, "Walk through a saved plan interactively."
+)

@@ -94,6 +94,13 @@ control_options = combine_options(
 )
 """The options that control whether a run starts and when it stops early."""
 
+allow_commands_option = click.option(
+    "--allow-commands",
+    is_flag=True,
+    allow_from_autoenv=False,
+    help="kube: let the saved plan run its commands on this machine. --yes does not imply this.",
+)
+
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
@@ -117,6 +124,7 @@ class RunOptions:
     dry_run: str | None
     no_writes: bool
     accepted: tuple[Acceptance, ...] = ()
+    allow_commands: bool = False
 
     @classmethod
     def from_context(cls, context: click.Context) -> RunOptions:
@@ -136,6 +144,7 @@ class RunOptions:
             pace=Pace(params["pace"]),
             conditions=conditions,
             accepted=params.get("accepted", ()),
+            allow_commands=params.get("allow_commands", False),
             **{name: params[name] for name in copied},
         )
 
@@ -158,6 +167,7 @@ class RunOptions:
             no_writes=self.no_writes,
             pace=self.pace,
             accepted=self.accepted,
+            allow_commands=self.allow_commands,
             command=self.command,
             run_id=self.run_id(backend),
         )

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from harness.cluster import Database, kube_objects
+from harness.cluster._commands import CommandLog
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -158,6 +159,7 @@ class KindExecutor(KubernetesExecutor):
         backups = run_directories.make_run_directory()
         self._cleanup.callback(shutil.rmtree, backups, ignore_errors=True)
         super().__init__(api, installation, backups=backups, may_create_pods=True)
+        self.command_runner = CommandLog(self.now)
         self._clock = RealClock(1.0)
         self._cleanup.callback(self._clock.stop)
         self._sample_latency()

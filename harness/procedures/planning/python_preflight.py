@@ -29,6 +29,7 @@ from harness.procedures.steps import (
     RemoveDirectory,
     RemoveFile,
     RollNextPod,
+    RunCommand,
     SetEnv,
 )
 
@@ -128,7 +129,7 @@ def check_not_stale(plan: Plan, reference: Plan, view: ClusterView) -> None:
     if planned != expected:
         seen = f"the plan leaves NODE_IPS as {','.join(planned)}, but this cluster needs {','.join(expected)}"
         raise PlanStale(seen, why="the members changed after the plan was saved, or the plan is wrong", todo=todo)
-    for step in plan.steps[:1]:
+    for step in [step for step in plan.steps if not isinstance(step, RunCommand)][:1]:
         if isinstance(step, AwaitInOrder) and (problem := step.pending(view)):
             raise PlanStale(problem, why="the plan was saved while the cluster was in another state", todo=todo)
 

@@ -100,6 +100,23 @@ def _parse_seconds(value: Any) -> float | None:
     return value if type(value) in (int, float) and 0 <= value < math.inf else None
 
 
+def _parse_line(value: Any) -> str | None:
+    return value if isinstance(value, str) and value.isprintable() else None
+
+
+def _parse_title(value: Any) -> str | None:
+    return _parse_line(_text(r"\S.{0,99}")(value))
+
+
+def _parse_command(value: Any) -> tuple[object, ...] | None:
+    arguments = _tuple_of(_parse_line)(value)
+    return arguments if arguments and arguments[0] else None
+
+
+def _parse_timeout(value: Any) -> float | None:
+    return value if type(value) in (int, float) and 1 <= value <= 3600 else None
+
+
 def _parse_flag(value: Any) -> int | None:
     return value if value in (True, False) else None
 
@@ -129,10 +146,16 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     **dict.fromkeys(("file", "source", "digest"), _TEXT),
     "apart": ArgumentForm("`()`, or the IP addresses of the old and the new node", _parse_pair),
     **dict.fromkeys(("gone", "founded", "deferred"), _TEXTS),
+    "name": ArgumentForm("a title of 1 to 100 characters, on one line", _parse_title),
+    "arguments": ArgumentForm(
+        'a tuple of the program and its arguments, without control characters, such as `("echo", name)`', _parse_command
+    ),
+    "timeout": ArgumentForm("a number of seconds from 1 to 3600", _parse_timeout),
     "replicas": _COUNT,
     **dict.fromkeys(("number", "total", "at_once"), _POSITIVE),
     "seconds": ArgumentForm("a number of at least 0 (an integer for `SetMinReadySeconds`)", _parse_seconds),
     **dict.fromkeys(("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), _FLAG),
+    **dict.fromkeys(("until_success", "cleanup"), _FLAG),
 }
 """The form of every field of a step, by field name."""
 

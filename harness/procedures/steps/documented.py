@@ -189,6 +189,8 @@ class Label(Step):
         return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has the {CENTRAL} node label"
 
     def called(self, now: ClusterView, *, first: bool) -> str:
+        if self.key != now.label[0]:  # The script's function sets only ovn-central's label.
+            return f"{self.commands(now)[0]} --overwrite"
         nodes = dict.fromkeys((*(word(node.name) for node in now.labelled()), word(self.node)))
         return f"set_label {word(self.node)} {' '.join(nodes)}"
 
@@ -234,6 +236,8 @@ class Unlabel(Step):
         )
 
     def called(self, now: ClusterView, *, first: bool) -> str:
+        if self.key != now.label[0]:
+            return self.commands(now)[0]
         remaining = [word(node.name) for node in now.labelled() if node.name != self.node]
         return " ".join(("take_label", word(self.node), *remaining))
 

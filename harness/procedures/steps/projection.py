@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView, Pod, Workload, rollout_order
+from harness.procedures.steps._command import RunCommand
 from harness.procedures.steps.base import Step
 from harness.util.quoting import Expression
 
@@ -99,6 +100,8 @@ LABELS_RESOURCE = "labels"
 
 def explain_swappable(first_step: Step, other: Step) -> str:
     """Return the reason why swapping two adjacent steps does not change the result, or "" if it may change it."""
+    if isinstance(first_step, RunCommand) or isinstance(other, RunCommand):
+        return ""  # The effect of a program is unknown.
     both_read_only = first_step.read_only and other.read_only
     touched, others = first_step.touches(), other.touches()
     if touched is None or others is None:

@@ -21,6 +21,7 @@ class OperatorFault(Enum):
     - LOST_ANSWER drops the response to the next change, which still takes effect.
     - LOST_EXEC does the same for the next command in a pod or on a node.
     - FAILED_CALL makes the next request fail before it reaches the cluster.
+    - COMMAND_FAILS and COMMAND_HANGS affect the program of the current command step, until the operator retries.
     - STALE returns an outdated view for the next few polls.
 
     Interference:
@@ -59,6 +60,8 @@ class OperatorFault(Enum):
     SLOW = "slow"
     CLOCK = "clock"
     NODE_DELETED = "node-deleted"
+    COMMAND_FAILS = "command-fails"
+    COMMAND_HANGS = "command-hangs"
 
     @property
     def undoes_procedure(self) -> bool:
@@ -205,7 +208,13 @@ _OPTIONAL_FAULTS = (
     ),
 )
 
-SELECTABLE_FAULTS = FAULTS | {fault.name: fault for fault in _OPTIONAL_FAULTS}
+COMMAND_FAULTS = (
+    NamedFault("command-fails", "the program of a command step exits with code 1", hands=OperatorFault.COMMAND_FAILS),
+    NamedFault("command-hangs", "the program of a command step times out", hands=OperatorFault.COMMAND_HANGS),
+)
+"""The faults that are also selected by default if the plan has command steps."""
+
+SELECTABLE_FAULTS = FAULTS | {fault.name: fault for fault in (*_OPTIONAL_FAULTS, *COMMAND_FAULTS)}
 """All faults that ``--faults`` and ``--at`` accept."""
 
 

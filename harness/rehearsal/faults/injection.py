@@ -7,6 +7,7 @@ concurrent operators and automation.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -14,6 +15,7 @@ from functools import partial
 from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster._commands import require_command_log
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -24,6 +26,7 @@ from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
 from harness.invariants.actions import AUTOMATION, MUTATING_METHODS
 from harness.procedures.plan import is_guarded
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal, second_operator
@@ -147,6 +150,9 @@ class FaultInjector(ExecutorWrapper):
         self._on_injection_point = reached
         self._automation = second_operator.OutdatedAutomation(lab.view())
         self._step = 0
+        self._command: RunCommand | None = None
+        """The current step, if it is a command that has not finished."""
+        self._has_faulty_command = False
         self._last_step_done = False
         self._changed = False
         self._has_step_acted = False
@@ -197,6 +203,7 @@ class FaultInjector(ExecutorWrapper):
         self._timeline.log_progress(progress)
         for injected in self._injected:
             injected.update_context()
+        self._command = progress.step if isinstance(progress.step, RunCommand) and progress.kind == "started" else None
         if progress.kind == "started":
             self._step, self._changed, self._last_step_done = progress.number, False, False
             self._has_step_acted = False
@@ -223,6 +230,8 @@ class FaultInjector(ExecutorWrapper):
         self._dead = False
         self._methods_losing_response = ()
         self._failing_call = None
+        if self._has_faulty_command:
+            require_command_log(self._lab).clear_results()
         self._stale_views.clear()
         self._active_operator_faults.clear()
         self._pending_faults.clear()
@@ -427,6 +436,8 @@ class FaultInjector(ExecutorWrapper):
             self._inject_node_fault(fault, injected, node)
         elif fault.hands is OperatorFault.NODE_DELETED:
             self._delete_old_node(injected)
+        elif fault in fault_catalogue.COMMAND_FAULTS:
+            self._break_command(fault, injected)
         else:
             self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
             self._inject_operator_fault(injected, fault.hands)
@@ -521,6 +532,14 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied
+
+    def _break_command(self, fault: NamedFault, injected: InjectedFault) -> None:
+        if self._command is None:
+            return
+        self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
+        seconds = math.inf if fault.hands is OperatorFault.COMMAND_HANGS else 0.0
+        require_command_log(self._lab).set_results(self._command.title, [1], seconds)
+        injected.changed = self._has_faulty_command = True
 
     def _disturb_next_call(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
         if operator_fault is OperatorFault.FAILED_CALL:

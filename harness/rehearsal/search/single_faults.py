@@ -17,8 +17,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.errors import Inconclusive, Interrupted, StepFailed
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
+from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults.catalogue import NamedFault, first_in_node_ips
+from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, NamedFault, first_in_node_ips
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search._tolerance_log import ToleranceLog, find_tolerance_drops
 from harness.runner import Pace, Progress, Runner
@@ -42,6 +43,7 @@ class InjectionPoint:
     member_count: int = field(default=0, compare=False, repr=False)
     running_members: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     state: Hashable = field(default=None, compare=False, repr=False)
+    is_before_command: bool = field(default=False, compare=False, repr=False)
 
 
 def _create_point(step: int, title: str, position: Position, view: ClusterView, plan: Plan) -> InjectionPoint:
@@ -85,7 +87,8 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
             title = progress.step.title
             if progress.kind == "started":
                 log.start_step(progress.number, title)
-                points.append(_create_point(progress.number, title, Position.BEFORE, lab.view(), plan))
+                point = _create_point(progress.number, title, Position.BEFORE, lab.view(), plan)
+                points.append(replace(point, is_before_command=isinstance(progress.step, RunCommand)))
             elif not progress.step.read_only:
                 points.append(replace(points[-1], position=Position.DURING))
             if progress.kind == "done" and progress.number == progress.total:
@@ -138,6 +141,8 @@ def list_single_faults(injection_points: Sequence[InjectionPoint], faults: Seque
     planned = []
     for point in injection_points:
         for fault in faults:
+            if fault in COMMAND_FAULTS and not point.is_before_command:
+                continue
             nodes = [""] if fault.hands is not None else [node for node, _ in point.nodes]
             planned += [PlannedFault(point.step, point.position, fault.name, node, point.tolerance) for node in nodes]
     return planned

@@ -58,14 +58,49 @@ def test_own_plan_is_used_on_healthy_cluster():
 @pytest.mark.parametrize(
     "cluster", [healthy(3).kill(C), healthy(3).label(C, None)], ids=["old node is down", "old node is unlabeled"]
 )
-def test_handover_keeps_final_steps_and_names_skipped_steps(cluster):
+def test_handover_keeps_first_and_final_steps(cluster):
     view = cluster.view()
 
     plan = remove_with_own_steps(view, C)
 
-    assert plan.steps == (*guarded.remove(view, C).steps, FINAL)
-    assert [bool(re.match(r"Cordon at .*test_resumable.py", step)) for step in plan.handover.evidence] == [True]
-    assert plan.handover.evidence[0] in plan.handover.why
+    assert plan.steps == (EARLY, *guarded.remove(view, C).steps, FINAL)
+    assert plan.handover.evidence == ()
+
+
+def hand_over_with(step, after):
+    """Return the handover for a dead node, of a removal that has ``step`` after its last step of the type ``after``."""
+
+    @resumable
+    def remove(view, name):
+        plan = guarded.remove(healthy(3).view(), name)
+        end = max(number for number, other in enumerate(plan.steps, 1) if type(other) is after)
+        return replace(plan, steps=(*plan.steps[:end], step, *plan.steps[end:]))
+
+    return remove(healthy(3).kill(C).view(), C)
+
+
+@pytest.mark.parametrize("after", [steps.Backup, steps.Remove, steps.RollNextPod])
+def test_handover_runs_command_after_changes_that_precede_it(after):
+    command = steps.RunCommand("check", ["true"])
+
+    kinds = [type(step) for step in hand_over_with(command, after).steps]
+
+    later = kinds[kinds.index(steps.RunCommand) :]
+    assert after not in later
+    assert steps.ClearFiles in later
+
+
+def test_handover_drains_old_node_only_after_its_removal():
+    assert hand_over_with(steps.Drain(C, healthy(3).view().node(C).address), steps.Backup).steps[-1] == steps.Drain(
+        C, healthy(3).view().node(C).address
+    )
+
+
+def test_handover_skips_and_names_step_that_stops_another_member():
+    plan = hand_over_with(steps.Drain(B, healthy(3).view().node(B).address), steps.Backup)
+
+    assert steps.Drain(B, healthy(3).view().node(B).address) not in plan.steps
+    assert re.search(r"Drain at .*test_resumable.py", plan.handover.why)
 
 
 def test_handover_of_membership_steps_skips_nothing():
@@ -143,15 +178,15 @@ def test_gate_verdict_names_skipped_steps(monkeypatch):
     assert ["Sleep at" in step for step in subject["handover"]["skippedSteps"]] == [True]
 
 
-@pytest.mark.parametrize(("fault", "is_reported"), [("operator-dies", True), ("crash@nb-leader", False)])
-def test_rehearsal_names_final_step_that_rerun_of_complete_change_skips(monkeypatch, fault, is_reported):
+def test_rehearsal_runs_final_step_when_members_are_already_final(monkeypatch):
     monkeypatch.chdir(ROOT)
     arguments = (f"{__name__}:remove_then_cordon", C, "--backend", "sim")
     last = len(json.loads(ovnswap("plan", *arguments, "-o", "json").stdout)["steps"])
 
-    result = ovnswap("rehearse", *arguments, "--at", f"{last}:before:{fault}")
+    result = ovnswap("rehearse", *arguments, "--at", f"{last}:before:operator-dies")
 
-    assert ("skips: Cordon at" in result.stdout, result.exit_code) == (is_reported, ExitCode.OK)
+    assert result.exit_code == ExitCode.OK
+    assert "cordon" in result.stdout.partition("runs the same command again")[2]
 
 
 @pytest.mark.slow

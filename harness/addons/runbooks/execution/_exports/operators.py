@@ -16,7 +16,7 @@ from harness.addons.runbooks.execution._exports.shell import ExportShell
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.steps import RollNextPod, Step
+from harness.procedures.steps import RollNextPod, RunCommand, Step
 from harness.runner import Progress
 from harness.runner.runner import ProgressCallback
 from harness.runner.session import AttemptResult, ObservedExecutor, OperatorDied
@@ -108,7 +108,10 @@ class _Operator(ABC):
         self._start()
         for self._number in range(self._number, len(self._sections) + 1):  # noqa: B020 - a later attempt continues here
             self._report("started")
-            self._run_section(self._sections[self._number - 1])
+            section = self._sections[self._number - 1]
+            if isinstance(section.step, RunCommand):  # The lab records the call instead of executing its text.
+                section.step.act(self._session, self._lab.view())
+            self._run_section(section)
             self._report("done")
             if pace and self._number < len(self._sections):
                 self._session.sleep(pace)
@@ -209,6 +212,8 @@ class RunbookOperator(_Operator):
         self._run(self._preamble, _SCRIPT_STEP_TIMEOUT)
 
     def _run_section(self, section: Section) -> None:
+        if isinstance(section.step, RunCommand):
+            return
         pods = _list_central_pods(self._lab.view())
         for command in section.commands:
             self._line = command.line
