@@ -286,6 +286,7 @@ def swap_with_faults(
                 tracker = StepTracker(remaining, executor.view(), tracker.pending)
             attempt = session.attempt(remaining, watch=watch)
         if attempt.error is None and (error := tracker.check_end(executor.view())) is not None:
+            session._trace.record_planning_error(executor.now(), error)
             raise error
         # A fault may be due after the plan has finished, so wait for the last fault and for the recovery from it.
         if attempt.error is None:

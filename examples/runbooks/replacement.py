@@ -8,6 +8,8 @@ The steps are in the order of ovnswap's guarded procedure. Run these commands in
 
 from __future__ import annotations
 
+import dataclasses
+
 from harness import ClusterView, Plan, resumable
 from harness.cluster import DATABASES
 from harness.procedures import guarded, steps
@@ -17,6 +19,19 @@ from harness.procedures.steps import CENTRAL, Step
 
 @resumable  # After an interruption or a node failure, the guarded procedure finishes the change.
 def replace(view: ClusterView, old_name: str, new_name: str, options: guarded.PlanOptions) -> Plan:
+    """Replace a node while its alerts are silenced. Put your own programs in the place of echo."""
+    plan = _change_members(view, old_name, new_name, options)
+    # A lab only records these commands. On a real cluster, each can run twice if the run is interrupted.
+    plan_steps = (
+        steps.RunCommand("silence the alerts", ("echo", "silence", "ovn-central")),
+        *plan.steps,
+        steps.RunCommand("check the workloads", ("echo", "healthy"), timeout=300, until_success=True),
+        steps.RunCommand("remove the silence", ("echo", "unsilence", "ovn-central"), cleanup=True),
+    )
+    return dataclasses.replace(plan, steps=plan_steps)
+
+
+def _change_members(view: ClusterView, old_name: str, new_name: str, options: guarded.PlanOptions) -> Plan:
     """Add the new node, kick the old node, and then restart each other member once."""
     if len(view.node_ips) in (1, 2, 4):  # These sizes need another order, with restarts before the kick.
         return guarded.replace(view, old_name, new_name, options)

@@ -20,3 +20,5 @@ def test_replace_keeps_quorum_and_every_write(ovn):
     scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.
     for database in DATABASES:  # New pods wait for both databases.
         assert outcome.stall(database) <= 30, f"{database} stalled"
+    titles = [call.title for call in scenario.command_calls(cluster)]
+    assert titles == ["silence the alerts", "check the workloads", "remove the silence"]

@@ -39,6 +39,7 @@ def test_replace_survives_one_fault(ovn, members, role, seed, data):
         outcome = scenario.swap_with_faults(cluster, lambda view: replacement.replace(view, old_node, new_node), faults)
 
         scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.
+        assert scenario.command_calls(cluster)[-1].title == "remove the silence"
         # Three members lose quorum if one fails while another restarts. Writes can then stall until the fault ends.
         if members == 5:
             scenario.assert_quorum_never_lost(outcome)

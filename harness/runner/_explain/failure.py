@@ -16,7 +16,9 @@ from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
+from harness.procedures._pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
+from harness.procedures.steps._command import CommandFailed
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import Cause, CauseFinder, Event
 from harness.runner._explain.remedies import Remedy
@@ -139,6 +141,10 @@ class FailureExplainer:
         return self._add_stops(self._assemble(problem, cause), since=loss.at)
 
     def _explain_stop(self, stop: Stop) -> Explanation:
+        if isinstance(last_error := self._trace.stops[-1].error, StepsNotRun):
+            return Explanation(f"{last_error.seen} ({last_error.why})", fix=last_error.todo)
+        if isinstance(last_error, CommandFailed):  # The state of the cluster does not explain it.
+            return self._add_stops(self._assemble("", Cause()), since=stop.at)
         if stop.step is None:
             problem = f"the plan was refused before its first step: {stop.error.seen}"
             return Explanation(problem, fix=stop.error.todo)

@@ -127,8 +127,7 @@ FOR_END_STATE = {
     "pause": Remedy("resume the rollout before the procedure ends", "ResumeRollout"),
     "patch_rollout": Remedy("restore minReadySeconds before the procedure ends", "SetMinReadySeconds"),
     "remove_directory": Remedy(
-        "clear the old node's files after its pod has stopped, and before the last client is updated, because a rerun "
-        "does nothing after that",
+        "clear the old node's files after its pod has stopped",
         "ClearFiles",
     ),
     "kick": Remedy("kick the departing member from both databases, and no other member", "Remove"),

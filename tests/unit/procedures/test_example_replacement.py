@@ -24,7 +24,7 @@ SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
 
 def list_cluster_steps(plan: Plan) -> list[steps.Step]:
     """Return the steps to compare. The guarded plan omits MoveMonitor if that step has nothing to do."""
-    compared = [step for step in plan.steps if not isinstance(step, steps.MoveMonitor)]
+    compared = [step for step in plan.steps if not isinstance(step, steps.MoveMonitor | steps.RunCommand)]
     # A user's plan derives ``last`` for the roll that starts the new node. That roll restarts no member.
     return [replace(step, last="") if is_joining_roll(step) else step for step in compared]
 
