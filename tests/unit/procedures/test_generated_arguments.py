@@ -37,7 +37,10 @@ ARGUMENTS = {
     **dict.fromkeys(("addresses", "down", "following"), tuples_of(ADDRESSES)),
     "apart": st.just(()) | st.tuples(ADDRESSES, ADDRESSES),
     **dict.fromkeys(("gone", "founded", "deferred"), tuples_of(NODES)),
-    **dict.fromkeys(("file", "digest"), TEXTS),
+    **dict.fromkeys(("file", "digest", "name"), TEXTS),
+    **dict.fromkeys(("until_success", "cleanup"), st.booleans()),
+    "arguments": st.tuples(TEXTS, TEXTS),
+    "timeout": st.integers(1, 200),
     **dict.fromkeys(("number", "total", "at_once"), st.integers(1, 7)),
     **dict.fromkeys(
         ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), st.booleans()

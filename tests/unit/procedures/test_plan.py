@@ -19,7 +19,18 @@ from harness.errors import BadInput
 from harness.procedures import documented, guarded
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import Backup, Label, MoveMonitor, Remove, Scale, SetEnv, ShowStatus, Step, from_dict
+from harness.procedures.steps import (
+    Backup,
+    Label,
+    MoveMonitor,
+    Remove,
+    RunCommand,
+    Scale,
+    SetEnv,
+    ShowStatus,
+    Step,
+    from_dict,
+)
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report.plan_commands import rollback_commands
 from tests.support.messages import mentions
@@ -44,6 +55,8 @@ VALUES: dict[object, st.SearchStrategy[object]] = {
 
 def any_step() -> st.SearchStrategy[Step]:
     def of(cls: type[Step]) -> st.SearchStrategy[Step]:
+        if cls is RunCommand:  # This step also checks the arguments from a file.
+            return st.builds(cls, st.just("notify"), st.tuples(st.just("echo"), st.text("a '\"é")), st.integers(1, 99))
         hints = typing.get_type_hints(cls)
         return st.builds(
             partial(build_unchecked_step, cls), **{field.name: VALUES[hints[field.name]] for field in fields(cls)}
@@ -61,7 +74,8 @@ def test_step_round_trips_through_json(step: Step) -> None:
 
 def test_builtin_steps_are_registered_and_have_deadline() -> None:
     assert len(BUILTIN_STEPS) >= 20
-    assert all(cls.deadline > 0 for cls in BUILTIN_STEPS)
+    assert all(cls.deadline > 0 for cls in BUILTIN_STEPS if cls is not RunCommand)
+    assert RunCommand("notify", ("echo",), timeout=7).deadline == 7
 
 
 @pytest.mark.parametrize(

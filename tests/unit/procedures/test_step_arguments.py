@@ -47,6 +47,10 @@ VALID_VALUES: dict[str, tuple[object, object]] = {
     "digest": ("digest", "other"),
     **dict.fromkeys(("replicas", "number", "at_once", "seconds"), (1, 2)),
     "total": (3, 1),
+    "name": ("notify", "check"),
+    "arguments": (("echo",), ("echo", "other")),
+    "timeout": (60, 30),
+    **dict.fromkeys(("until_success", "cleanup"), (False, True)),
     **dict.fromkeys(
         ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), (False, True)
     ),
@@ -241,7 +245,10 @@ def observe_run(step: Step, view: ClusterView) -> tuple[object, ...]:
     return step.satisfied(view), is_blocked, executor.calls, has_failed, step.pending(view) is None
 
 
-@every_step_class
+# RunCommand calls no executor method, so test_command_step.py checks its arguments.
+@pytest.mark.parametrize(
+    "cls", [cls for cls in STEP_CLASSES if cls is not steps.RunCommand], ids=lambda cls: cls.__name__
+)
 def test_run_uses_every_argument_that_changes_commands(cls, monkeypatch):
     def compare_with_backup(executor, _view, database, file, _digest) -> RowDifference:
         executor.compare(database, file)

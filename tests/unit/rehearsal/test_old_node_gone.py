@@ -21,7 +21,12 @@ def run(request: PlanRequest, step: int, down: tuple[str, ...] = ()) -> single_r
 
 
 def test_fault_is_not_selected_by_default() -> None:
-    assert SELECTABLE_FAULTS.keys() - FAULTS.keys() == {"old-node-gone", "failed-call"}
+    assert SELECTABLE_FAULTS.keys() - FAULTS.keys() == {
+        "old-node-gone",
+        "failed-call",
+        "command-fails",
+        "command-hangs",
+    }
 
 
 @pytest.mark.slow

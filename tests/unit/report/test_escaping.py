@@ -20,7 +20,7 @@ from harness.cluster import ClusterView, Database, Fact
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.remedies import diagnose
-from harness.procedures.steps import Backup, Step
+from harness.procedures.steps import Backup, RunCommand, Step
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report import json_data as data
 from harness.report.plan_commands import step_command_lines
@@ -80,11 +80,13 @@ def every_step(payload: str) -> tuple[Step, ...]:
     own = [
         cls
         for cls in STEP_CLASSES_BY_NAME.values()
-        if cls.__module__.startswith("harness.") and cls.__name__ != "KickSilent"
+        if cls.__module__.startswith("harness.") and cls.__name__ not in ("KickSilent", "RunCommand")
     ]
-    return tuple(
+    line = payload.replace("\n", " ")  # A command step rejects a line break.
+    others = tuple(
         build_unchecked_step(cls, **{field.name: samples[str(field.type)] for field in fields(cls)}) for cls in own
     )
+    return (*others, RunCommand(line, ("true", line), until_success=True, cleanup=True))
 
 
 def plans(payload: str) -> list[tuple[Plan, ClusterView]]:
