@@ -2,31 +2,42 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord, utc_now
 from harness.errors import OvnswapError
 from harness.operations._step_records import find_author
-from harness.operations.history import rollback_request
 from harness.procedures._own_steps import list_commands
 from harness.procedures._pending_steps import PendingSteps, StepsNotRun
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning import lookup
 from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.steps import Step
 from harness.runner.runner import procedure_option
 
 if TYPE_CHECKING:
-    from harness.operations.apply import LockedCluster
+    from harness.executors.kube.executor import KubernetesExecutor
+    from harness.executors.kube.lease import LeaseLock
+
+_OPPOSITE_VERBS = {"remove": "add", "add": "remove"}
+
+
+class _LockedCluster(Protocol):
+    executor: KubernetesExecutor
+    lock: LeaseLock
+
+    def run_cleanup(self, plan: Plan) -> Iterator[tuple[Step, str]]: ...
 
 
 class Cleanup:
     """The cleanup of the unfinished run ``record``. Its commands come from ``plan``, and never from the record."""
 
-    def __init__(self, locked: LockedCluster, record: RunRecord, plan: Plan | None = None) -> None:
+    def __init__(self, locked: _LockedCluster, record: RunRecord, plan: Plan | None = None) -> None:
         self._locked, self._record, self._plan = locked, record, plan
         self._obstacle = "the procedure does not return them"
         self._is_guarded = False
@@ -89,7 +100,7 @@ def _call_procedure(procedure: str, record: RunRecord, view: ClusterView) -> Pla
     if verb == PlanVerb.REPLACE:
         nodes.append((record.spare, record.spare_address))
     if record.back:
-        verb, nodes = rollback_request(record).verb, nodes[::-1]
+        verb, nodes = _OPPOSITE_VERBS.get(verb, verb), nodes[::-1]
     # The names can end up in a command, so accept only a node's name or an address from the record.
     names = [name if view.node(name) else lookup.find_old_node(view, address or name).name for name, address in nodes]
     options = PlanOptions(record.accept_stall, advised=False)

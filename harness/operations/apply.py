@@ -208,10 +208,12 @@ class LockedCluster:
             notify(f"cleanup: {step.title}")
             self._journal.record("cleanup", step=step.as_dict())
             try:
-                step.act(self.executor, self.executor.view())
+                reply = step.act(self.executor, self.executor.view())
             except StepFailed as error:
                 self._journal.record("cleanup-failed", seen=error.seen)
                 yield step, error.seen
+            else:
+                notify(f"cleanup: {step.title}: {reply.text if reply and reply.text else 'done'}")
 
     def _save_pending_steps(self, record: RunRecord) -> None:
         """Store the pending steps. If the Lease is not updated, a resumed run only repeats a step."""

@@ -151,6 +151,7 @@ def _describe_stopped_change(
     central = view.workload(CENTRAL)
     can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
     state = f"stopped: {record.said}" if record.said else "interrupted"
+    state += _describe_cleanup(record)
     if not can_resume and (first := _advise_on_failed_nodes(record, view)):
         all_nodes = tuple(node.name for node in view.nodes)
         return IncompleteChange(f"{describe_run(record)}; {state}", "ovnswap resume", nodes=all_nodes, first=first)
@@ -159,6 +160,15 @@ def _describe_stopped_change(
     nodes = tuple(name for name in (record.node, record.spare) if name)
     return IncompleteChange(
         f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
+    )
+
+
+def _describe_cleanup(record: RunRecord) -> str:
+    cleanup = PendingSteps.from_record(record).select_cleanup()
+    if not cleanup.steps:
+        return ""
+    return (
+        f"; {'an abort has attempted the cleanup' if record.is_cleaned_up else 'pending cleanup'}: {cleanup.describe()}"
     )
 
 

@@ -23,7 +23,7 @@ RETIREMENT_STEPS = (
     *(steps.Drain, steps.DrainNode, steps.DeleteNode),
     *(steps.ForgetNode, steps.RemoveChassis, steps.StopMachine),
 )
-"""The steps that take a node out of service. They are safe for the old node once it is no longer a member."""
+"""The steps that retire a node. They are safe for the old node once it is no longer a member."""
 
 
 def is_membership_step(step: Step, view: ClusterView) -> bool:

@@ -30,7 +30,7 @@ from harness.report.plan_commands import CommandLine, rollback_commands, step_co
 from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.text import check_lines
 from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
-from harness.runner.runner import can_roll_back
+from harness.runner.runner import can_roll_back, procedure_option
 from harness.util.quoting import clean
 
 
@@ -171,7 +171,8 @@ def format_rollback(plan: Plan) -> list[str]:
     """Return the lines that explain how to undo the plan, and which step cannot be undone."""
     rollback = ["This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."]
     if can_roll_back(plan.verb, plan.target.node):
-        rollback = ["`ovnswap abort --rollback` restores the previous membership, regardless of where the run stopped."]
+        command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
+        rollback = [f"`{command}` restores the previous membership, regardless of where the run stopped."]
     steps = [*enumerate(plan.steps, 1)]
     for number, step in [pair for pair in steps if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
         rollback += [f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}"]

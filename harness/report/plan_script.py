@@ -89,6 +89,13 @@ _FUNCTION_FILES = (
 REQUIRED_FUNCTIONS = ("step", "phase", "note")
 _JSON_SYNTAX = str.maketrans('"\\{}', "'/()")
 """Replacements for the characters that would damage the run record, into which the script pastes a step's title."""
+_CHECK_FIRST_STEP = (
+    'if ! { [ "${1:-1}" -ge 1 ] && [ "${1:-1}" -le "$steps" ]; } 2>/dev/null; then',
+    '  say "invalid step $1 -> pass a number from 1 to $steps, or no argument"',
+    "  case $- in *i*) set -- ;; *) exit 2 ;; esac",
+    "fi",
+)
+"""The lines that reject an argument with which the script would skip every step."""
 _PIN_CALL = 'pin_cluster "$2"'
 
 
@@ -135,7 +142,7 @@ def render_script(
     body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
     if cleanup_steps := _find_cleanup_steps(plan):
         body.append(f"cleanup_steps={word(cleanup_steps)}")
-    body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", "next=${1:-1}"]
+    body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", *_CHECK_FIRST_STEP, "next=${1:-1}"]
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
     commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))

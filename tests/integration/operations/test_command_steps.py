@@ -1,4 +1,4 @@
-"""Real commands in ``apply``, ``resume``, ``abort`` and ``guide``. The file that they append to is the judge."""
+"""Real commands in ``apply``, ``resume``, ``abort`` and ``guide``. The tests read the file that they append to."""
 
 from __future__ import annotations
 
@@ -139,8 +139,10 @@ def test_resume_after_abort_silences_again(operators, log):
     operators.killed_at("pause", "apply", "remove", C, *using("remove"))
     operators.type("abort", "--dry-run", "server", *using("remove"))
     assert log.read_text().split() == ["silence"]
+    assert "pending cleanup: unsilence" in " ".join(operators.type("status").output.split())
 
     succeed(operators, "abort", *using("remove"))
+    assert "pending cleanup" not in " ".join(operators.type("status").output.split())
     succeed(operators, "resume", *using("remove"))
 
     assert log.read_text().split() == ["silence", "unsilence", *WORDS]

@@ -190,3 +190,13 @@ def test_script_changes_own_label_instead_of_label_of_ovn_central():
         f"kubectl label node {C} example.org/muted=yes --overwrite",
         f"kubectl label node {C} example.org/muted-",
     )
+
+
+@pytest.mark.parametrize("argument", ["99", "0", "--help", "9" * 30, "1", "12"])
+def test_script_starts_only_at_existing_step(argument):
+    plan = team_procedures.remove(VIEW, C)
+    start, _, _ = render_script(plan, plan.forecast(VIEW), VIEW).partition('pin_cluster "$2"')
+
+    result = subprocess.run(["sh", "-s", "--", argument], input=start, capture_output=True, text=True, check=False)
+
+    assert result.returncode == (ExitCode.OK if argument in ("1", "12") else ExitCode.USAGE)
