@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# Rebuild the database files of one of three members from the leaders.
+set -euo pipefail
+
+# Both leaders must list $1 servers, and have a recent message from every follower.
+healthy() {
+  local db out fresh
+  for db in nb sb; do
+    out=$(kubectl ko "$db" status) || return 1
+    grep -q 'Entries not yet committed: 0' <<<"$out" || return 1
+    [ "$(grep -c ' at tcp:' <<<"$out")" -eq "$1" ] || return 1
+    fresh=$(awk '/last msg/ && $(NF-2) < 3000 {n++} END {print n+0}' <<<"$out")
+    [ "$fresh" -eq $(($1 - 1)) ] || return 1
+  done
+}
+
+wait_healthy() {
+  for _ in $(seq 90); do
+    sleep 5
+    if healthy "$1"; then return 0; fi
+  done
+  echo "timed out waiting for $1 healthy members" >&2
+  return 1
+}
+
+node=${1:?node name required}
+ip=$(kubectl get node "$node" -o jsonpath='{.status.addresses[?(@.type=="InternalIP")].address}')
+current=$(kubectl -n kube-system get deploy ovn-central -o jsonpath='{.spec.template.spec.containers[0].env[?(@.name=="NODE_IPS")].value}')
+if [ "${current%%,*}" = "$ip" ]; then
+  echo "$node is first in NODE_IPS and could bootstrap a new cluster" >&2
+  exit 1
+fi
+kubectl ko nb backup
+kubectl ko sb backup
+wait_healthy 3
+for db in nb sb; do
+  id=$(kubectl ko "$db" status | grep -F "at tcp:[$ip]:" | awk '{print $1}')
+  kubectl ko "$db" kick "$id"
+  sleep 15 # The leader labels lag if the kicked server was the leader.
+done
+wait_healthy 2
+ssh "$node" 'd=$(sudo mktemp -d /etc/origin/ovn-old.XXXXXX) && sudo mv /etc/origin/ovn/ovn?b_db.* "$d"'
+kubectl -n kube-system delete pod -l app=ovn-central --field-selector "spec.nodeName=$node"
+wait_healthy 3
+kubectl -n kube-system rollout status deploy/ovn-central --timeout=15m
