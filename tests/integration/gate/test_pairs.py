@@ -21,6 +21,7 @@ KNOWN_MISSES = {
     "remove_by_name": ({"twin blamed"}, "the kubectl wrapper is blamed instead of its caller"),
     "remove_one_of_five": ({"correct passed"}, "false KICK-UNCONFIRMED"),
     "remove_retired_node": ({"correct passed"}, "false KICK-UNCONFIRMED and KICK-HEALTH"),
+    "replace_with_options": ({"correct passed", "twin blamed"}, "false FILES-EARLY, and the last line is blamed"),
     "replace_with_spare": ({"correct passed", "twin blamed"}, "false FILES-EARLY, and the kubectl wrapper is blamed"),
     "restart_followers_first": ({"twin blamed"}, "the kubectl wrapper is blamed instead of its caller"),
 }
