@@ -6,11 +6,12 @@ from contextlib import suppress
 from typing import cast
 
 from harness import executors
-from harness.cluster import DATABASES, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
 from harness.procedures.steps import RestartOutdated
+from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape
@@ -26,13 +27,15 @@ MAX_HANDOVERS = 4
 def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabExecutor:
     """Create a lab for ``case``. The caller must close it.
 
-    Raises the errors of :func:`harness.executors.create`, and :class:`harness.executor.WaitTimeout` if a leadership
-    transfer fails.
+    Raises the errors of :func:`harness.executors.create`, and :class:`harness.executor.WaitTimeout` if the lab does
+    not settle.
     """
     lab = executors.create(backend, case.spec, tape=tape if tape is not None else case.tape())
     try:
         if case.moved:
             transfer_initial_leadership(lab)
+        else:
+            _await_leader_labels(lab)
         apply_initial_faults(lab, case.spec)
     except BaseException:
         lab.close()
@@ -95,7 +98,7 @@ def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...
 
 
 def transfer_initial_leadership(lab: LabExecutor) -> None:
-    """Transfer the leadership of both databases away from the first member."""
+    """Transfer the leadership of both databases away from the first member, and wait for the leader labels."""
     first = lab.view().labelled()[0].name
 
     def has_moved() -> bool:
@@ -111,5 +114,23 @@ def transfer_initial_leadership(lab: LabExecutor) -> None:
                 lab.move_leadership(database, first)
         lab.wait(lambda: not health.all_problems(lab.view()), SETTLE_TIMEOUT, "leadership to move")
         if has_moved():
-            return
-    lab.wait(has_moved, SETTLE_TIMEOUT, f"leadership to move away from {first}")
+            break
+    else:
+        lab.wait(has_moved, SETTLE_TIMEOUT, f"leadership to move away from {first}")
+    _await_leader_labels(lab)
+
+
+def _await_leader_labels(lab: LabExecutor) -> None:
+    """Wait until Kube-OVN's periodic leader check has labeled the leaders. No time passes if it already has."""
+    if not _has_current_labels(lab.view()):
+        lab.wait(lambda: _has_current_labels(lab.view()), SETTLE_TIMEOUT, "the leaders to be labeled")
+
+
+def _has_current_labels(view: ClusterView) -> bool:
+    """Return whether only the leaders have the leader labels, and ``kubectl ko`` finds them."""
+    for database in DATABASES:
+        leader, label = view.leader(database), leader_label(database.value)
+        labeled = [pod.node for pod in view.pods_of(CENTRAL) if pod.labels.get(label) == "true"]
+        if leader is None or labeled != [leader[0]] or find_leader_pod(view, database) is None:
+            return False
+    return True

@@ -27,6 +27,7 @@ from harness.addons.lab.operator_shell import (
     run_to_completion,
 )
 from harness.addons.lab.shell.interpreter import Ended, Input, ProgramCall, Shell, ShellProgram, Streams, Unknown
+from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
 from harness.addons.runbooks.formats.source_file import (
     PLACEHOLDER_CLOSE,
@@ -37,7 +38,7 @@ from harness.addons.runbooks.formats.source_file import (
     encode_placeholders,
 )
 from harness.addons.runbooks.name_mapping import NEW_NODE_PLACEHOLDER, ExampleCluster
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, Database, health
 from harness.cluster.addresses import host_of
 
 READING_SECONDS = 15
@@ -124,6 +125,9 @@ class RunbookInterpreter(OperatorShell):
         A script may exit before its first change because it asks for confirmation or expects a broken cluster. The
         interpreter continues past that exit, so that the rest of the script can be checked.
         """
+        self._removes_member = False
+        self._is_check_requested = False
+        """Whether the text above the current command tells the operator to check every member."""
         self._inspected_databases = set[str]()
         """The databases whose status the operator has seen."""
 
@@ -141,6 +145,8 @@ class RunbookInterpreter(OperatorShell):
         A runbook fails only if the simulated operator abandons it. The exit code of its last command is ignored,
         because that is often a grep that is expected to match nothing.
         """
+        commands = (part.text for part in parts if isinstance(part, SourceCommand))
+        self._removes_member = any(map(REMOVES_MEMBER.search, commands))
         fills = self.lenient and not self.page
         self.shell.parameters = [
             self.placeholder_value(argument[1:-1]) if fills and argument[:1] == "<" else argument
@@ -159,6 +165,8 @@ class RunbookInterpreter(OperatorShell):
         before, self._is_unattended = self.shell, part.runs_in_own_shell
         if part.runs_in_own_shell:
             self.shell = replace(before.create_subshell(), options=frozenset("e"), is_sub=False)
+        if part.prose.strip():
+            self._is_check_requested = CHECK_ALL_MEMBERS.search(part.prose) is not None
         if self.page:
             await self.clock.sleep(self.pace)
             self.locations[0] = part.host or part.mentioned_hosts, False
@@ -293,8 +301,8 @@ class RunbookInterpreter(OperatorShell):
         """Model the operator's reaction to a command. After a kick, poll the status until the server is gone.
 
         If a fault was injected, the operator abandons the runbook in three cases. The kicked server is still listed.
-        Or, before the first kick, the operator has read the nb and sb statuses and another member stays unresponsive.
-        Or a command fails and the runbook does not handle the failure.
+        Or the operator checks the members, and one of them stays unresponsive. Or a command fails and the runbook does
+        not handle the failure. Without a fault, only a failed check or a wait that times out stops the operator.
         """
         text = " ".join(call.words) * (call.name == "kubectl")
         if re.search(r"\bkick ", text):
@@ -306,19 +314,33 @@ class RunbookInterpreter(OperatorShell):
             if self._kicked.encode() not in output:
                 break
             code = 1
-        has_fault = self._has_fault
-        if not self._kicked and (status_match := re.search(r"([ns])b status|cluster/status OVN_([NS])", text)):
-            self._inspected_databases.add((status_match[1] or status_match[2]).lower())
-            if has_fault and len(self._inspected_databases) == len(Database) and not self._are_all_members_up():
-                code = code or int(not await self.clock.within(MEMBER_TIMEOUT_SECONDS, self._are_all_members_up))
         is_refusal = call.name == "ovnswap"  # An operator heeds a NO-GO, whatever its reason.
-        if code and not call.shell.tested and (has_fault or is_refusal):
+        if status_match := re.search(r"([ns])b status|cluster/status OVN_([NS])", text):
+            self._inspected_databases.add((status_match[1] or status_match[2]).lower())
+            if self._is_checking_members() and not self._are_all_members_up():
+                code = code or int(not await self.clock.within(MEMBER_TIMEOUT_SECONDS, self._are_all_members_up))
+                # Without a leader, the status may only confirm the outage that the runbook is meant to fix.
+                is_refusal = all(map(self.cluster.view().leader, Database))
+        if code and not call.shell.tested and (self._has_fault or is_refusal or self._has_timed_out()):
             self._abort_code = code
 
+    def _has_timed_out(self) -> bool:
+        """Return whether the last line of output is kubectl's error for a wait that timed out."""
+        return b"timed out waiting for the condition" in self.printed.rstrip().rpartition(b"\n")[2]
+
+    def _is_checking_members(self) -> bool:
+        """Return whether the operator waits for every member. After a fault, that is implied until the first kick."""
+        has_seen_both = len(self._inspected_databases) == len(Database)
+        return has_seen_both and (self._is_check_requested or (self._has_fault and not self._kicked))
+
     def _are_all_members_up(self) -> bool:
-        """Return whether every remaining node is an active member of both databases."""
+        """Return whether every member is active in both databases, except one that the runbook kicks."""
         view = self.cluster.view()
-        stay = {node.name for node in view.labelled()} - {self.node}
+        # A new node may have the label long before it joins, and the status does not list it until then.
+        hosts = {host for database in Database for host in health.member_hosts(view, database)}
+        stay = {node.name for node in view.labelled() if node.address in hosts or not hosts}
+        if self._removes_member:
+            stay.discard(self.node)
         return all(stay <= {name for name, status in view.statuses(db) if status.is_member} for db in Database)
 
     def _substitute_placeholders(self, argv: list[str]) -> list[str]:

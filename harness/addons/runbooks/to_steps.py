@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from harness.addons.cmdline._version_changes import describe_chart_change
+from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,
     UNSIMULATED_VERB,
@@ -25,12 +26,6 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps as made
 from harness.procedures.steps import Step
 
-_CHECK_ALL_MEMBERS = re.compile(
-    r"last msg|match_index|\b(?:all|each|every|both)\b[^.]{0,40}\b(?:servers?|members?|nodes?)\b[^.]{0,40}"
-    r"\b(?:answer|vote|alive|healthy|up|caught)|(?:每|各|所有)[^。]{0,12}(?:正常|存活|在线)",
-    re.IGNORECASE,
-)
-"""Phrases that tell the operator to check every member in a status."""
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
 
@@ -143,7 +138,7 @@ class _StepConverter:
         # If the example output lists several servers, assume that the operator checks all of them.
         shows_several_servers = len({match[1] for match in servers if int(match[3]) == database.raft_port}) > 1
         if verb == "healthy" or (
-            call.seen and not self._kicked and (shows_several_servers or _CHECK_ALL_MEMBERS.search(self._prose))
+            call.seen and not self._kicked and (shows_several_servers or CHECK_ALL_MEMBERS.search(self._prose))
         ):
             self._healthy.add(database)
             if len(self._healthy) == len(Database):
