@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.formats.exported_plans import relies_on_deletion_cost
@@ -15,8 +16,14 @@ def select_export_profiles(subject: Subject, profiles: Sequence[Versions]) -> tu
     """Return the ``profiles`` whose Kubernetes release orders pod deletions as the runbook ``subject`` expects.
 
     A script queries the release when it runs, but a runbook has the commands for the release of its cluster. If no
-    profile matches, the user has chosen the release, so return all of them.
+    profile matches, the user has chosen the release, so return all of them. Otherwise, a Kube-OVN release without a
+    matching profile is combined with the Kubernetes release of the first match.
     """
     sets_cost = relies_on_deletion_cost(subject.data) if subject.runs_export else None
-    matching = (profile for profile in profiles if (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost)
-    return tuple(matching) or tuple(profiles)
+    matching = [profile for profile in profiles if (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost]
+    if not matching:
+        return tuple(profiles)
+    for profile in profiles:
+        if all(profile.kube_ovn != match.kube_ovn for match in matching):
+            matching.append(replace(profile, kubernetes=matching[0].kubernetes))
+    return tuple(matching)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import chain, islice
 
 from harness.addons.gate._first_round import split_first_round
@@ -11,7 +12,7 @@ from harness.addons.gate.stages import Combination, GateStage, StageCase
 from harness.rehearsal.receipt import ALL
 
 OPENING_SHARE = 0.25
-"""The share of the budget for the faults that directly follow the first fault-free run."""
+"""The share of the budget for the faults that directly follow the first fault-free run of each release."""
 _RUN_ORDER = ("calm", "faults", "corpus", "schedules", "pairs")
 
 
@@ -40,7 +41,8 @@ class _Queue:
 class CaseSchedule:
     """The order of the cases in ``stages``.
 
-    The first fault-free case is followed by the opening faults, and then by each stage until it has used its share.
+    Each Kube-OVN release first gets one fault-free case. These count as one case, so that a small limit on the runs
+    leaves room for faults. They are followed by the opening faults, and then by each stage until it has used its share.
     Unused budget carries over to the next stage. If ``min_coverage`` is set, the first round of single faults follows
     the fault-free stage, and may use the whole budget. The shares apply to what remains.
 
@@ -58,6 +60,7 @@ class CaseSchedule:
         self._min_coverage, self._measure_budget = min_coverage, measure_budget
         self._queues = {stage.name: _Queue(_select(stage, selection)) for stage in stages}
         self._started: list[StageCase] = []
+        self._uncounted_cases = 0
         self._is_first_round_done = False
         self._alternatives: list[StageCase] = []
         """The single faults that are not part of the first round, if that round is required."""
@@ -76,6 +79,7 @@ class CaseSchedule:
         """
         if not self._stages:
             return
+        yield self._take_releases()
         if not self._min_coverage:
             yield chain(self._take_opening(), self._take_stages(self._stages))
             return
@@ -90,15 +94,22 @@ class CaseSchedule:
             self._queues["faults"] = _Queue(others)
             yield self._take_stages(self._stages[1:])
 
+    def _take_releases(self) -> Iterator[StageCase]:
+        fault_free = self._queues["calm"]
+        while (case := fault_free.peek()) is not None and case.is_opening:
+            self._uncounted_cases = len(self._started)
+            yield self._start(next(fault_free))
+
     def _take_opening(self) -> Iterator[StageCase]:
-        yield from map(self._start, islice(self._queues["calm"], 1))
         faults = self._queues["faults"]
-        while self._has_budget(OPENING_SHARE) and (case := faults.peek()) is not None and case.is_opening:
+        # The time that the releases took must not reduce the share of these faults.
+        limit = min(1.0, self._measure_budget(0) + OPENING_SHARE)
+        while self._has_budget(limit) and (case := faults.peek()) is not None and case.is_opening:
             yield self._start(next(faults))
 
     def _take_stages(self, stages: Sequence[GateStage]) -> Iterator[StageCase]:
         """Yield the cases of each stage until it has used its share. Each stage gets at least one run."""
-        reserved = min(1.0, self._measure_budget(len(self._started)))
+        reserved = min(1.0, self._measure_used_budget())
         share = 0.0
         for stage in stages:
             share += stage.budget_share
@@ -141,7 +152,10 @@ class CaseSchedule:
         return [case for case in self._started if case.stage == "faults"]
 
     def _has_budget(self, limit: float) -> bool:
-        return self._measure_budget(len(self._started)) < limit
+        return self._measure_used_budget() < limit
+
+    def _measure_used_budget(self) -> float:
+        return self._measure_budget(len(self._started) - self._uncounted_cases)
 
     def _start(self, case: StageCase) -> StageCase:
         self._started.append(case)
@@ -162,9 +176,14 @@ def _subtract(cases: Iterable[StageCase], removed: Iterable[StageCase]) -> list[
 
 
 def _select(stage: GateStage, selection: CaseSelection) -> Iterator[StageCase]:
-    """Yield the selected cases of ``stage``. Every shard has the first fault-free case, as faults derive from it."""
-    cases = (case for case in stage.cases() if selection.has_fault_types(case.case.hits))
+    """Yield the selected cases of ``stage``. Every shard starts with the first fault-free case of each release."""
+    cases: Iterator[StageCase] = (case for case in stage.cases() if selection.has_fault_types(case.case.hits))
     if stage.name == "calm":
-        yield from islice(cases, 1)
+        fault_free = list(cases)
+        by_release: dict[str, StageCase] = {}
+        for case in fault_free:
+            by_release.setdefault(case.variant.versions.kube_ovn, case)
+        yield from (replace(case, is_opening=True) for case in by_release.values())
+        cases = iter(_subtract(fault_free, by_release.values()))
     # The generators of single faults apply the shard themselves, because they also count its combinations.
     yield from cases if stage.name == "faults" else selection.shard.select(cases)

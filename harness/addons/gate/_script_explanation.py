@@ -65,7 +65,10 @@ def explain_script_quorum_loss(run: ScriptRun) -> Explanation | None:
 
     remedy = _REMEDIES.get(stops[0].reason) if stops else None
     if run.has_injected_fault and remedy in (None, remedies.DELETE_ONE_POD):
-        remedy = remedies.KICK_WHILE_DOWN if run.suspect_change in kicks else remedies.CHECK_BEFORE_STOP
+        if run.suspect_change in kicks:
+            remedy = remedies.KICK_WHILE_DOWN
+        elif remedy is not None or set(run.stopped_nodes) & set(voters):
+            remedy = remedies.CHECK_BEFORE_STOP
     elif remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD) and len(voters) <= 2:
         remedy = remedies.RESTART_BEFORE_KICK if kicks else remedies.ADD_VOTER_FIRST
     return Explanation(

@@ -20,6 +20,7 @@ from harness.addons.gate._baseline import (
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
 from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
+from harness.addons.gate._predictions import downgrade_predictions
 from harness.addons.gate._schedule import CaseSchedule
 from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate._step_locations import add_step_locations, describe_for_python
@@ -73,7 +74,7 @@ class GateSettings:
 
     Attributes:
         budget: The time limit for all stages in seconds, or None for no limit.
-        runs: The limit on the number of runs.
+        runs: The limit on the number of runs. The first runs of all releases count as one.
         corpus: The known failures whose scenarios are tested.
         max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
         should_stop: A callback that returns true when the gate should stop.
@@ -159,6 +160,8 @@ def _gate_plan(
     )
     names, difference = _runbook_names(subject, applicable[0]), merge_step_changes(changes.values())
     own, compared = subject.findings(applicable[0]), list(difference.findings)
+    if runs.is_healthy_without_faults:
+        own = list(downgrade_predictions(own))
     if subject.function is not None:
         steps = subject.plan(applicable[0])[0].steps
         own = [describe_for_python(finding, steps) for finding in own]
@@ -265,15 +268,24 @@ class StageRunner:
         """The runs that are not exempt."""
         return [run for run in self._runs if not self._get_exemption(run)]
 
+    @property
+    def is_healthy_without_faults(self) -> bool:
+        """Whether there were fault-free runs, and none of them failed or stalled writes for too long."""
+        runs = [(variant, summary) for _, variant, summary in self._runs if not summary.case.hits]
+        has_failure = any(is_failed_run(summary, variant) for variant, summary in runs)
+        return bool(runs) and not has_failure and find_long_stall(self._runs) is None
+
     def run_cases(self, run: Callable[[Iterator[Case]], Iterable[RunSummary]]) -> None:
         """Execute all test cases with the function ``run``, and collect the results.
 
         ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
-        A run that fails without a fault decides the verdict, so no further results are collected after it.
+        A run that fails without a fault decides the verdict, so no further results are collected after it. Only
+        the first phase always finishes, because it shows which releases are affected.
         """
-        for phase in self._schedule.generate_phases(self._covered):
+        for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
             summaries = iter(run(map(self._submit, phase)))
-            is_decided = any(map(self._add_result, summaries))
+            decisions = map(self._add_result, summaries)
+            is_decided = any(list(decisions) if index == 0 else decisions)
             if isinstance(summaries, Generator):
                 summaries.close()  # Stop the workers.
             self._lost += self._pending
@@ -319,7 +331,7 @@ class StageRunner:
         if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
             return f"the time budget of {budget:g} s ran out"
         if runs is not None and len(self._runs) > runs:
-            return f"--runs {runs} was reached, but each stage gets at least one run"
+            return f"--runs {runs} was reached, but each stage and release gets at least one run"
         return f"--runs {runs} was reached"
 
     def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:

@@ -13,13 +13,14 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
+from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate._script_backups import check_backups
 from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
-from harness.addons.gate.subject import Subject
+from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab._stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -27,16 +28,27 @@ from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.program import find_named_nodes, infer_program_cluster, may_hide_node_names
-from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SERVER_STOP_SECONDS, ScriptRun, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import decode, interpreter_command, read_bytes
-from harness.addons.runbooks.lint import LINE_RULES, NO_TIMEOUT, ROOT_CAUSE_RULES, RULES, WARNING, LintFinding, lint
+from harness.addons.runbooks.lint import (
+    ERROR,
+    LINE_RULES,
+    NO_TIMEOUT,
+    ROOT_CAUSE_RULES,
+    RULES,
+    WARNING,
+    LintFinding,
+    lint,
+)
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, WILL_FAIL, build_line_finding
 from harness.addons.runbooks.player import READING_SECONDS
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
 from harness.addons.runbooks.tracer import find_script_branches
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster import CENTRAL
+from harness.cluster._pod_stops import StopReason
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures import steps
@@ -67,7 +79,7 @@ NO_PROGRAM = re.compile(
     r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|no hosts matched|Could not find or access"
     r"|Error: open |: line \d+: .*: No such file or directory).*"
 )
-NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
+NOT_INSTALLED = re.compile(r"(?m)^(?:/script/|\S*bash: line \d+: ).*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
 MISSING_DEPENDENCY = re.compile(
     rf"{NO_PROGRAM.pattern}|^(?:(?:ba)?sh|sed|python3?|error): .*[Nn]o such file or directory.*"
@@ -232,7 +244,7 @@ def lint_by_running(
     case = build_script_case(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
     way = INTERPRETED if book and not can_lint_in_sandbox(book) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
-    baseline = replace(script, way=way).run(case, never)
+    case, baseline = _run_for_lint(replace(script, way=way), case, book)
     if book is None and not baseline.changes and (idle := lint_idle_program(subject, case.spec, baseline)):
         return idle
     require_changes(script.path, baseline)
@@ -247,13 +259,14 @@ def lint_by_running(
         fix = suggest_stubs(baseline.missing_programs) or "test this command on a disposable cluster"
         results.append(build_line_finding(NOT_TRIED, command.file or subject.file, command.line, command.what, fix))
     if (failures := baseline.failures or (baseline.stall or ())[1:]) and not any(
-        finding.rule in ROOT_CAUSE_RULES for finding in results
+        finding.rule in ROOT_CAUSE_RULES and finding.level == ERROR for finding in results
     ):
         change = find_causing_change(subject, case.spec, baseline, script.make_rerun_callback(case)) or RecordedRequest(
             0.0, "", ""
         )
         problem, release = f"{change.typed}: {failures[0]}", case.spec.versions.kube_ovn
         fix = f"for details, run ovnswap rehearse {subject.file} --as-is --no-faults --kube-ovn {release}"
+        fix += f" --pace {case.pace:g}" if case.pace else ""
         run_finding = build_line_finding(
             WILL_FAIL,
             change.file or subject.file,
@@ -266,13 +279,30 @@ def lint_by_running(
         only_stalls = book and not baseline.failures
         results.append(replace(run_finding, level=WARNING) if only_stalls else run_finding)
     if not baseline.failures and baseline.misled == inf:
+        results = results if baseline.stall else list(downgrade_predictions(results))
         results += check_branches(script.path, subject.data, subject.arguments, [baseline], case.spec).findings
     if book is None:
         book = runbook_from_run(subject, baseline) or Runbook(subject.file, "run", 1, baseline.first.nodes[0], (), ())
         book = replace(book, changes=len(baseline.changes))
+    book = _correct_operation(book, baseline)
     return replace(book, way=baseline.way, untried=()), sorted(
         results, key=lambda finding: (finding.file, finding.line)
     )
+
+
+def _run_for_lint(script: Script, case: Case, book: Runbook | None) -> tuple[Case, ScriptRun]:
+    """Run ``case``, and return the case and the result that lint should evaluate.
+
+    An operator's pauses can hide a missing wait. If lint predicts damage for a document but the run passes, the
+    document is therefore run again without pauses.
+    """
+    run = script.run(case, never)
+    if book is None or is_program(book.name) or run.failures or run.stall:
+        return case, run
+    if not any(finding.rule in PREDICTING_RULES for finding in lint(book, run.first)):
+        return case, run
+    without_pauses = replace(case, pace=KUBECTL_SECONDS)
+    return without_pauses, script.run(without_pauses, never)
 
 
 def lint_idle_program(
@@ -577,7 +607,7 @@ def lint_script_run(
         *(_locate_finding(item, calm.changes[item.line - 1]) for item in change_findings if item.rule not in reported),
     ]
     kick = next((number for number, step in calm.made if isinstance(step, steps.Kick)), 0)
-    remaining = [name for name in spec.node_names()[: spec.members] if procedure and name != procedure.node.name]
+    remaining = _list_other_members(spec, procedure, calm)
     if (kick or reported & {*HEALTH_CHECK_RULES}) and len(remaining) > 1 and not spec.down and not spec.begin:
         rerun = again(replace(spec, down=(remaining[-1],)), len(calm.changes))
         unchecked = {
@@ -596,6 +626,15 @@ def lint_script_run(
     unbounded_wait = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"
     waits = (check_missing_timeout(subject, call) for call in calm.calls if re.search(unbounded_wait, call.typed))
     return tuple(dict.fromkeys([*result, *(item for item in waits if item is not None)]))
+
+
+def _list_other_members(spec: ClusterSpec, procedure: Runbook | None, run: ScriptRun) -> list[str]:
+    """Return the members other than the target of ``procedure``, or else those that ``run`` did not kick."""
+    members = spec.node_names()[: spec.members]
+    if procedure is not None:
+        return [name for name in members if name != procedure.node.name]
+    kicked = {step.address for _, step in run.made if isinstance(step, steps.Kick)}
+    return [name for name in members if spec.address(name) not in kicked] if kicked else []
 
 
 def _lint_unchecked_stop(
@@ -631,6 +670,7 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
             node = observed.node.name if observed is not None and observed.verb == inferred.verb else ""
             procedures = runbook.read_runbook(subject.data, subject.file, baseline.first, node, lab=True)
             read = next(other for other in procedures if other.line == inferred.line)
+            read = _correct_operation(read, baseline)
             is_document = not is_program(subject.file)
             if is_document:
                 yield from report_unrun_lines(read, baseline)
@@ -639,6 +679,20 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
             yield from (
                 finding for finding in lint(read, baseline.first) if finding.rule not in LINE_RULES and not guessed
             )
+
+
+def _correct_operation(procedure: Runbook, run: ScriptRun) -> Runbook:
+    """Return ``procedure`` as a repair if ``run`` shows that it kicks a member only to let it rejoin."""
+    made = [step for _, step in run.made]
+    if procedure.verb not in (PlanVerb.REMOVE, PlanVerb.ADD) or any(isinstance(step, steps.SetEnv) for step in made):
+        return procedure
+    unlabeled = {step.node for step in made if isinstance(step, steps.Unlabel)}
+    labeled = {step.node for step in made if isinstance(step, steps.Label)}
+    if unlabeled != labeled or not any(isinstance(step, steps.Kick | steps.Leave) for step in made):
+        return procedure
+    has_rejoined = not run.failures and run.misled == inf
+    has_deleted_pod = any(stop.reason is StopReason.REQUEST for stop in run.pod_stops)
+    return replace(procedure, verb=PlanVerb.REPAIR.value) if has_rejoined or has_deleted_pod else procedure
 
 
 def runbook_from_run(subject: Subject, ran: ScriptRun) -> Runbook | None:
@@ -666,6 +720,7 @@ def _lint_changes(procedure: Runbook | None, result: ScriptRun) -> list[LintFind
     """Lint the changes of a run. If the program failed partway, do not report the remaining steps as missing."""
     if procedure is None:
         return []
+    procedure = _add_observed_rollout(procedure, result)
     relevant = [
         finding for finding in lint(procedure, result.first) if finding.rule in (*LATENT_RULES, *ROOT_CAUSE_RULES)
     ]
@@ -676,6 +731,18 @@ def _lint_changes(procedure: Runbook | None, result: ScriptRun) -> list[LintFind
         for finding in relevant
         if finding.line < procedure.steps[-1].line or not has_tag(finding.seen, RunbookProblem.OMISSION)
     ]
+
+
+def _add_observed_rollout(procedure: Runbook, run: ScriptRun) -> Runbook:
+    """Insert a wait for the rollout at the point at which the old node's pod was deleted. A run records no waits."""
+    deletions = (StopReason.ROLLOUT, StopReason.REQUEST)
+    times = [stop.at for stop in run.pod_stops if stop.node == procedure.node.name and stop.reason in deletions]
+    stopped_at = max(times, default=inf) + SERVER_STOP_SECONDS
+    for index, written in enumerate(procedure.steps):
+        if run.changes[written.line - 1].at > stopped_at:
+            wait = replace(written, step=steps.RolloutStatus("Deployment", CENTRAL))
+            return replace(procedure, steps=(*procedure.steps[:index], wait, *procedure.steps[index:]))
+    return procedure
 
 
 def _locate_finding(finding: LintFinding, request: RecordedRequest) -> LintFinding:

@@ -23,6 +23,7 @@ from harness.addons.gate._baseline import (
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._fault_order import describe_script_sites, order_faults
 from harness.addons.gate._not_simulated import drop_executed_lines
+from harness.addons.gate._predictions import downgrade_predictions
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
 from harness.addons.gate._script_explanation import explain_script_quorum_loss
@@ -62,6 +63,7 @@ from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
 from harness.addons.runbooks.execution_method import format_execution_method
+from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.player import READING_SECONDS
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -73,7 +75,7 @@ from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 
 BASELINE_CLUSTERS = 5
-"""The number of clusters on which a program runs without faults. All but the first use random delays."""
+"""The minimum number of clusters on which a program runs without faults. All but the first use random delays."""
 
 
 def gate_program(
@@ -91,7 +93,7 @@ def gate_program(
     verb = subject.verb * subject.shares_file
     inferred = as_is.build_script_case(script.path, subject.base, None, subject.arguments, verb, notify).spec
     fault_free: list[StageCase] = []
-    for row, versions in enumerate(islice(cycle(settings.profiles), BASELINE_CLUSTERS)):
+    for row, versions in enumerate(islice(cycle(settings.profiles), max(BASELINE_CLUSTERS, len(settings.profiles)))):
         shape = ClusterVariant(inferred.members, "run as it is", bool(row % 2), versions, base=inferred)
         case = Case(
             SCRIPT_REQUEST, replace(inferred, versions=versions), seed=row or None, moved=shape.has_moved_leader
@@ -116,7 +118,7 @@ def gate_program(
     lint_findings = lint_script_run(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )
-    result.findings = tuple(dict.fromkeys([*lint_findings, *result.findings]))
+    result.findings = tuple(dict.fromkeys([*runner.check_predictions(lint_findings), *result.findings]))
     runner.add_branch_findings(result, first_case.spec)
     return result
 
@@ -159,7 +161,7 @@ def gate_runbook(
     """
     shapes, skipped = select_applicable_clusters(subject, settings.profiles)
     script = Script.from_procedure(Path(subject.file), subject.data, subject.verb)
-    # Start with one cluster for each combination of versions, so that a short budget covers every release.
+    # Start with one cluster for each combination of versions, so that the first faults cover all of them.
     firsts = {variant.versions: variant for variant in reversed(shapes)}.values()
     shapes.sort(key=lambda variant: variant not in firsts)
     changes = compare_steps_by_cluster(subject, baseline, shapes) if baseline is not None else {}
@@ -201,7 +203,8 @@ def gate_runbook(
         replace(stage_case, case=replace(stage_case.case, pace=KUBECTL_SECONDS)) for stage_case in fault_free
     ]
     stages = build_stages(
-        lambda: chain(fault_free, without_pauses),
+        # An operator's pauses can hide a missing wait, so a short budget must also reach the runs without them.
+        lambda: chain.from_iterable(zip(fault_free, without_pauses, strict=True)),
         corpus,
         schedules,
         lambda: runner.generate_fault_cases(fault_free, changed),
@@ -209,7 +212,8 @@ def gate_runbook(
         settings.corpus,
     )
     result = runner.run_stages(on_progress, *stages)
-    result.findings, result.skipped_variants = (*subject.findings(shapes[0]), *result.findings), tuple(skipped)
+    result.findings = (*runner.check_predictions(subject.findings(shapes[0])), *result.findings)
+    result.skipped_variants = tuple(skipped)
     if baseline is not None:
         runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
     if runner.first.code == 0 and not runner.first.refused:
@@ -242,6 +246,11 @@ class _ScriptRunner:
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._counted_runs: list[StageRun] = []
+        self._is_healthy_without_faults = False
+
+    def check_predictions(self, findings: Sequence[LintFinding]) -> Sequence[LintFinding]:
+        """Return ``findings`` at the levels that the fault-free runs support. Call this after :meth:`run_stages`."""
+        return downgrade_predictions(findings) if self._is_healthy_without_faults else findings
 
     def generate_fault_cases(
         self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
@@ -348,6 +357,8 @@ class _ScriptRunner:
         runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions)
         runs.run_cases(self._summaries)
         self._counted_runs = runs.counted_runs
+        # The final state is not checked if the script depended on a command that the lab could not run.
+        self._is_healthy_without_faults = runs.is_healthy_without_faults and self.first.misled == inf
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
             check_missing_timeout(subject, outcome.last_call)

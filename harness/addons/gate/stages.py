@@ -54,7 +54,7 @@ class StageCase:
 
     ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
     ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline. ``is_opening`` is
-    true if the case runs directly after the first fault-free run.
+    true if the case runs before the stages take their turns.
     """
 
     stage: str

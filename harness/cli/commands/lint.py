@@ -10,6 +10,7 @@ import click
 
 from harness import executors
 from harness.addons.gate._not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
+from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
@@ -17,7 +18,7 @@ from harness.addons.runbooks.formats import exported_plans as plan_export
 from harness.addons.runbooks.formats import program_files, source_file
 from harness.addons.runbooks.lint import ERROR, LintFinding, report
 from harness.addons.runbooks.lint import lint as judge
-from harness.addons.runbooks.lint.rules import NOT_UNDERSTOOD
+from harness.addons.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
 from harness.addons.runbooks.reader import Runbook
 from harness.cli.inputs import programs
 from harness.cli.inputs.cluster_source import ClusterSource
@@ -151,7 +152,7 @@ def _read_or_run(
             not should_run
             and procedures[0].fits
             and program_files.can_interpret(file)
-            and all(result.level != ERROR for result in findings)
+            and all(result.level != ERROR or result.rule in PREDICTING_RULES for result in findings)
         ):
             should_run, primary, node = True, procedures[0], procedures[0].node.name
     elif has_tag(parse_error.seen, ReadFailure.NO_CHANGING_COMMANDS):
@@ -178,7 +179,7 @@ def _read_or_run(
             executed, run_findings, releases = lint_on_releases(
                 Subject.program(file, content, base, arguments), primary, others, print_message
             )
-            kept = drop_executed_lines(findings, primary) if primary else []
+            kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), releases
         except BadInput as error:
             if not (isinstance(parse_error, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
@@ -190,6 +191,14 @@ def _read_or_run(
 
         findings += check_branches(Path(file), content, arguments, (), None).findings
     return procedures, findings, []
+
+
+def _lint_after_runs(procedure: Runbook, view: ClusterView, run_findings: list[LintFinding]) -> list[LintFinding]:
+    """Return the findings of the static rules for a procedure whose fault-free runs reported ``run_findings``."""
+    findings = drop_executed_lines(judge(procedure, view), procedure)
+    if any(finding.rule in (WILL_FAIL, NOT_TRIED) for finding in run_findings):
+        return findings
+    return list(downgrade_predictions(findings))
 
 
 def _has_only_unknown_commands(procedures: list[Runbook], findings: list[LintFinding]) -> bool:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from harness.addons.gate._predictions import downgrade_predictions
 from harness.addons.gate._step_changes import compare_steps
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.mutation.runs import LINT, RUN, SURVIVED
@@ -77,12 +78,12 @@ def gate_mutant(
 
 
 def _lint(mutant: Subject, settings: GateSettings, baseline: Subject | None) -> list[LintFinding]:
-    """Return the findings that the gate reports for its first cluster, without running anything."""
+    """Return the findings that the gate reports for its first cluster even if all of its runs pass."""
     variants = mutant.select_clusters(settings.profiles)
     first = next((variant for variant in variants if partition_clusters(mutant, [variant])[0]), None)
     if first is None:
         return []
-    findings = mutant.findings(first)
+    findings = list(downgrade_predictions(mutant.findings(first)))
     if baseline is not None:
         with suppress(BadInput):  # The baseline may apply only to other clusters.
             findings += compare_steps(mutant, baseline, first).findings

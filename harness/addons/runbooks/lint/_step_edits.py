@@ -10,7 +10,6 @@ from harness.addons.runbooks.lint.base import MEMBERSHIP_VERBS, LintContext
 from harness.cluster import CENTRAL
 from harness.procedures.steps import (
     AwaitInOrder,
-    ClearFiles,
     Label,
     RolloutStatus,
     Scale,
@@ -173,8 +172,6 @@ def select_rule(kind: str, step: Step, context: LintContext, *, is_first: bool) 
         return "LABEL-OTHER"
     if isinstance(step, Scale) and kind in (NEW, CHANGED) and step.replicas < len(context.view.labelled()):
         return ScaleIn.changed
-    if isinstance(step, ClearFiles) and step.address == context.new_address:
-        return "NEWCOMER-LATE"
     if isinstance(step, SetEnv) and step.workload == CENTRAL:
         return "BRAKES"
     if isinstance(step, SetEnv) and (step.kind == "DaemonSet" or kind == MOVED):

@@ -161,7 +161,10 @@ def check_final_replicas(context: LintContext) -> LintProblems:
 
 def check_scale_before_node_ips(context: LintContext) -> LintProblems:
     scales = _find_scale_steps(context)
-    for at, line, _ in context.node_ips_changes():
+    for at, line, step in context.node_ips_changes():
+        keeps_members = set(lookup.read_node_ips(context.view)) <= set(step.addresses)
+        if keeps_members and not context.before(at, steps.Label, steps.Unlabel):
+            continue  # Each new pod can start on the node of the pod that it replaces.
         if scales and at < scales[0][0] and not _is_paused(context, at):
             yield line, "NODE_IPS is set before ovn-central is scaled"
             return

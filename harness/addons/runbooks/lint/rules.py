@@ -8,6 +8,7 @@ from dataclasses import replace
 from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine, UnsimulatedCommand
 from harness.addons.runbooks.lint import checks
 from harness.addons.runbooks.lint._conversion import check_standalone_conversion
+from harness.addons.runbooks.lint._guesses import is_guessed_removal, mark_as_guess
 from harness.addons.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -128,6 +129,9 @@ def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
         if has_unknown_lines and lint_rule.id not in UNCONDITIONAL_RULES:
             continue
         findings += [lint_rule.finding(runbook.name, line, problem) for line, problem in lint_rule.check(context)]
+    if is_guessed_removal(runbook):
+        certain = set(lint(replace(runbook, verb=REPAIR), view))
+        findings = [finding if finding in certain else mark_as_guess(finding) for finding in findings]
     # Deduplicate, because a loop repeats its lines.
     return tuple(sorted(dict.fromkeys(findings), key=lambda finding: finding.line))
 

@@ -69,7 +69,7 @@ MISTAKES = [
     ("NEWCOMER-LATE", "add", "drop Label"),
     ("NEWCOMER-LATE", "add", "drop AwaitPodOn"),
     ("NEWCOMER-LATE", "replace", "drop Scale(ovn-central, 4)"),
-    ("NEWCOMER-LATE", "replace", "drop ClearFiles"),
+    ("FILES-OTHER", "replace", "drop ClearFiles"),
     ("LEADERS-APART", "replace one of four", "drop KeepTogether"),
     ("UNCONFIRMED", "remove", "drop ConfirmAddresses"),
     ("UNCONFIRMED", "remove", "one-address-less ConfirmAddresses"),

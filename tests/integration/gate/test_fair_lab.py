@@ -1,0 +1,108 @@
+"""Tests that the lab and its simulated operator fail a procedure only for the procedure's own mistakes."""
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from harness import executors
+from harness.addons.gate._script_explanation import explain_script_quorum_loss
+from harness.addons.gate.script_campaign import SCRIPT_REQUEST
+from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.cluster import DATABASES
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.errors import BadInput
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.lab_setup import open_lab
+from harness.runner._explain.remedies import CHECK_BEFORE_STOP
+from tests.support.cli import error_of, ovnswap
+from tests.support.gate_programs import in_a_sandbox
+from tests.support.lab.session import needs_kubectl
+
+SPEC = ClusterSpec(versions=TODAY)
+NODES = SPEC.node_names()[:3]
+K = "kubectl -n kube-system"
+STATUS = "```\nkubectl ko nb status\nkubectl ko sb status\n```\n"
+CHECK = f"Continue only if all members are healthy.\n{STATUS}"
+DELETE = f"```\n{K} delete pod -l app=ovn-central --field-selector spec.nodeName={NODES[1]}\n```\n"
+RESTART_CLIENT = f"{K} rollout restart deploy/kube-ovn-controller"
+METHODS = [INTERPRETED]
+
+
+@pytest.mark.parametrize("moved", [False, True])
+@pytest.mark.parametrize("seed", [None, 1])
+def test_lab_starts_with_labels_on_leaders(moved, seed):
+    with closing(open_lab(Case(SCRIPT_REQUEST, SPEC, seed=seed, moved=moved))) as lab:
+        for database in DATABASES:
+            (pod,) = (pod for pod in lab.view().pods if pod.labels.get(f"ovn-{database}-leader") == "true")
+            assert "Role: leader" in lab.status_text(database, pod.node).text
+
+
+def test_settled_lab_starts_without_delay():
+    case = Case(SCRIPT_REQUEST, ClusterSpec())
+    with closing(open_lab(case)) as lab, closing(executors.create("sim", case.spec)) as new:
+        assert lab.now() == new.now()
+
+
+def run_with_lost_node(directory, text, lost, way=INTERPRETED, spec=SPEC, after=0):
+    (path := directory / "runbook.md").write_text(text)
+    fault = PlannedFault(after, Position.AFTER if after else Position.BEFORE, "node-loss", lost)
+    return run_script(path, spec, [fault], way=way, node=NODES[2])
+
+
+def format_kicks(spec):
+    server = f"grep -F '[{spec.address(NODES[2])}]' | grep ' at ' | awk '{{print $1}}'"
+    kicks = (f"kubectl ko {name} kick $(kubectl ko {name} status | {server})\n" for name in DATABASES)
+    return f"Kick the member.\n```\n{''.join(kicks)}```\n"
+
+
+@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("has_check", [True, False])
+def test_operator_stops_restart_only_if_runbook_checks_members(tmp_path, way, has_check):
+    run = run_with_lost_node(tmp_path, CHECK * has_check + DELETE, NODES[2], way)
+    assert (bool(run.changes), bool(run.failures)) == (not has_check, not has_check)
+
+
+@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize(("lost", "kicks"), [(NODES[2], 2), (NODES[1], 0)])
+def test_operator_ignores_only_member_that_runbook_kicks(tmp_path, way, lost, kicks):
+    assert len(run_with_lost_node(tmp_path, CHECK + format_kicks(SPEC), lost, way).changes) == kicks
+
+
+@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize(("status", "changes"), [(CHECK, 2), (STATUS, 3)], ids=["requested", "only shown"])
+def test_operator_checks_members_after_kick_if_requested(tmp_path, way, status, changes):
+    spec = replace(SPEC, members=5)
+    text = f"{format_kicks(spec)}{status}```\n{RESTART_CLIENT}\n```\n"
+    assert len(run_with_lost_node(tmp_path, text, NODES[1], way, spec, after=2).changes) == changes
+
+
+@pytest.mark.parametrize(("condition", "changes"), [("Ready", 1), ("Ready=false", 0)])
+def test_operator_stops_without_fault_if_wait_times_out(tmp_path, condition, changes):
+    wait = f"{K} wait pod -l app=ovn-central --for=condition={condition} --timeout=5s"
+    (path := tmp_path / "runbook.md").write_text(f"```\n{wait}\n{RESTART_CLIENT}\n```\n")
+    assert len(run_script(path, SPEC, way=INTERPRETED, node=NODES[2]).changes) == changes
+
+
+@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize(("down", "changes"), [((), 1), ((NODES[2],), 0)])
+def test_operator_stops_at_check_if_member_was_down_from_start(tmp_path, way, down, changes):
+    (path := tmp_path / "runbook.md").write_text(CHECK + DELETE)
+    assert len(run_script(path, replace(SPEC, down=down), way=way, node=NODES[2]).changes) == changes
+
+
+def test_check_before_stop_is_suggested_only_if_script_stopped_member(tmp_path):
+    run = run_with_lost_node(tmp_path, DELETE, NODES[2])
+    assert explain_script_quorum_loss(run).fix == CHECK_BEFORE_STOP.text
+    assert explain_script_quorum_loss(replace(run, stopped_nodes=(), pod_stops=())).fix == ""
+
+
+@pytest.mark.slow
+@in_a_sandbox
+@needs_kubectl
+def test_missing_program_in_nested_retry_loop_is_input_error(tmp_path):
+    path = tmp_path / "restart.sh"
+    path.write_text(f"#!/bin/bash\nset -e\n{RESTART_CLIENT}\nbash -c 'until team-health; do sleep 600; done'\n")
+    command = ("gate", str(path), "--kube-ovn", "v1.16.2", "--runs", "1", "--jobs", "1")
+    assert "--stub team-health" in error_of(ovnswap(*command), BadInput).todo
+    assert ovnswap(*command, "--stub", "team-health").exit_code == 0
