@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import cast
@@ -345,7 +345,14 @@ def _shell_command(folder: Path, environment: Mapping[str, str]) -> list[str]:
 
 
 def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
-    """Run ``command`` and return its exit code. Ctrl-C is handled by the command."""
+    """Run ``command`` and return its exit code. Ctrl-C is handled by the command.
+
+    Terminate all of its descendants before returning. Once the lab's programs are removed, a surviving script would
+    find the real ssh in its PATH.
+    """
+    with block_signals():
+        from harness.addons.lab._descendants import create_marker, terminate_descendants
+    marker = create_marker()
     running: subprocess.Popen[bytes] | None = None
     with handle_signals(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.
         try:
@@ -355,17 +362,15 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
             with handle_signals(
                 lambda number, _frame: deferred_signals.append(number), (signal.SIGTERM, signal.SIGHUP)
             ):
-                running = subprocess.Popen(command, env=environment)
+                running = subprocess.Popen(command, env={**environment, marker: "1"})
             for deferred in deferred_signals:
                 signal.raise_signal(deferred)
             code = running.wait()
         except OSError as error:
             raise BadInput(f"cannot run {command[0]}: {error.strerror}", todo="check the command after --") from None
         finally:
-            # An interactive shell ignores SIGTERM but exits on SIGHUP.
-            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):
-                if running is not None and running.poll() is None:
-                    running.send_signal(number)
-                    with suppress(subprocess.TimeoutExpired):
-                        running.wait(EXIT_GRACE_PERIOD)
+            with handle_signals(lambda _number, _frame: None):  # A second signal must not skip the cleanup.
+                if running is not None and (survivors := terminate_descendants(running, marker, EXIT_GRACE_PERIOD)):
+                    pids = ", ".join(map(str, sorted(survivors)))
+                    print_message(f"warning: failed to terminate PID {pids}, whose ssh can now reach real machines")
     return code if code >= 0 else 128 - code
