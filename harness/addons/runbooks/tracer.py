@@ -8,6 +8,7 @@ checks its results: one that does would not continue after a kick that had no ef
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
@@ -56,6 +57,8 @@ MAX_LOOP_REPEATS, MAX_LOOP_SECONDS, MAX_TRACE_SECONDS = 3, 300.0, 7200.0
 A loop is abandoned once it has repeated a command more than ``MAX_LOOP_REPEATS`` times and for more than
 ``MAX_LOOP_SECONDS`` simulated seconds. The whole trace ends after ``MAX_TRACE_SECONDS`` simulated seconds.
 """
+_MAX_IGNORED_FAILURES = 30
+"""The number of times that the tracer ignores the same failure in a loop. It exceeds the number of nodes in a lab."""
 DETECTION_SECONDS = 60.0
 """The time for Kubernetes and Raft to detect that a member is down, in simulated seconds."""
 _MUTATING_PROGRAMS = (
@@ -152,6 +155,7 @@ class CommandTracer(RunbookInterpreter):
         """
         self._last: TracedCommand | None = None
         self._ids: dict[str, str] = {}
+        self._ignored_failures = Counter[tuple[int, ...]]()
         self._picked = ""
         """The node name or address that the script most recently searched for, with grep, awk, sed or a kubectl query.
         """
@@ -207,6 +211,7 @@ class CommandTracer(RunbookInterpreter):
                 raise error
             if self._last is not None:
                 self._last.held = True
+            self._leave_failing_loop(shell)
             return error.code
         if self._muted:
             raise error
@@ -217,7 +222,15 @@ class CommandTracer(RunbookInterpreter):
         )
         if isinstance(error, Endless):
             raise Over(error)
+        self._leave_failing_loop(shell)
         return 2
+
+    def _leave_failing_loop(self, shell: Shell) -> None:
+        """Break out of a loop that repeats only because the tracer ignores an ``exit`` or an unsupported command."""
+        lines = tuple(frame.line for frame in shell.frames)
+        self._ignored_failures[lines] += 1
+        if shell.loops and self._ignored_failures[lines] > _MAX_IGNORED_FAILURES:
+            raise LoopControl("break")
 
     def _current_line(self, shell: Shell) -> tuple[int, str]:
         """Return the number and text of the main file's line that ``shell`` is running.
@@ -254,6 +267,11 @@ class CommandTracer(RunbookInterpreter):
 
     def _has_node(self, node: str) -> bool:
         return bool(self.cluster.machines.find_by_name(node) or self.cluster.machines.find_by_address(node))
+
+    async def call(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
+        code = await super().call(call, program)
+        # Unsupported commands are assumed to succeed, but a loop over options ends only when getopts fails.
+        return 1 if call.name == "getopts" else code
 
     async def run(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
         if call.name == "kubectl-ko" and program is self.clients["kubectl-ko"]:  # The rules only know `kubectl ko`.

@@ -390,7 +390,7 @@ async def jq(call: ProgramCall) -> int:
     options, (text, *paths) = split_options(args, "", "rceM")
     code = re.sub(r'"(?:[^"\\]|\\[^(])*"', "", text)
     identifiers = re.findall(
-        r"(?<![\w.$])[A-Za-z_]\w*\b(?!:)|\$ENV|\$__|\*|\.\.|\b(?:env|input|import|include|def)", code
+        r"(?<![\w.$])[A-Za-z_]\w*\b(?!:)|\$ENV|\$__|\*|\.\.|(?<![\w.])(?:env|input|import|include|def)", code
     )
     if (
         not all(map(_ALLOWED_JQ_WORDS.fullmatch, identifiers))

@@ -1,0 +1,42 @@
+"""Tests that common shell idioms neither exhaust the tracer nor force the sandbox."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.addons.runbooks.formats.source_file import SourceCommand
+from harness.addons.runbooks.reader import trace_parts
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
+
+
+@pytest.mark.parametrize(
+    "loop",
+    [
+        "while getopts n: flag; do case $flag in n) node=$OPTARG ;; *) usage ;; esac; done",
+        "set -- x; while [ $# -gt 0 ]; do case $1 in --yes) shift ;; *) exit 2 ;; esac; done",
+        "until echo 1 | jq -e 'range(3)'; do :; done",
+    ],
+    ids=["getopts", "ignored-exit", "unsupported-condition"],
+)
+def test_tracer_continues_after_loop_that_it_cannot_evaluate(loop: str) -> None:
+    parsed = trace_parts([SourceCommand(1, f"{loop}\nkubectl ko nb backup\n")], shell=True)
+    assert parsed[-1].line == 2
+    assert len(parsed) <= 2
+
+
+def test_jq_reads_field_named_env(tmp_path: Path) -> None:
+    query = '.spec.template.spec.containers[0].env[] | select(.name == "NODE_IPS") | .value'
+    (path := tmp_path / "a.sh").write_text(f"kubectl -n kube-system get deploy ovn-central -o json | jq -r '{query}'\n")
+    spec = ClusterSpec()
+    assert run_script(path, spec, way=INTERPRETED).output.strip() == ",".join(spec.addresses()[: spec.members])
+
+
+@pytest.mark.parametrize("query", ["env.HOME", ".a|env", ".[env:]", "$ENV.HOME"])
+def test_jq_rejects_access_to_environment(tmp_path: Path, query: str) -> None:
+    (path := tmp_path / "a.sh").write_text(f"echo '{{}}' | jq '{query}'\n")
+    with pytest.raises(BadInput):
+        run_script(path, ClusterSpec(), way=INTERPRETED)
