@@ -8,37 +8,16 @@
   serial: 1
   any_errors_fatal: true
   gather_facts: false
-  vars:
-    kubectl: [kubectl, --context, "{{ lookup('env', 'OVNSWAP_CONTEXT') }}"]
-    read_boot_id: "{{ kubectl + ['get', 'node', inventory_hostname, '-o', 'jsonpath={.status.nodeInfo.bootID}'] }}"
   tasks:
-    - name: Read the boot ID
-      ansible.builtin.command:
-        argv: "{{ read_boot_id }}"
-      delegate_to: localhost
-      changed_when: false
-      register: before
-
     - name: Wait until ovn-central allows the stop, and move its leaders away
       ansible.builtin.command:
         argv: [ovnswap, apply, stop, "{{ inventory_hostname }}", --wait, 15m]
       delegate_to: localhost
 
-    # ansible.builtin.reboot can replace the two tasks about the boot ID and this one, but the gate cannot run it.
     - name: Reboot
-      ansible.builtin.raw: sudo reboot
-      failed_when: false # The connection may close before the reply arrives.
-      ignore_unreachable: true
-
-    - name: Wait for the new boot ID
-      ansible.builtin.command:
-        argv: "{{ read_boot_id }}"
-      delegate_to: localhost
-      changed_when: false
-      register: after
-      until: after.rc == 0 and after.stdout != before.stdout
-      retries: 30
-      delay: 30
+      ansible.builtin.reboot:
+        reboot_timeout: 900
+      become: true
 
     - name: Wait until the last member has caught up
       ansible.builtin.command:

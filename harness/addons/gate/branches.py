@@ -98,7 +98,13 @@ def check_branches(
     if not runs or _find_run_effects(runs[0]) or is_branch_selected:
         # Skip the lines that the lint rules have already checked in the source, including each branch of `case "$1"`.
         traced = {("", line) for line in runbook.find_traced_lines(data, str(path))}
-        pending = [command for command in pending if command.is_destructive and not command.has_run(traced, ())]
+        # The rules cannot evaluate a stop, so skip it only if it may belong to a subcommand that was not selected.
+        unselected = traced.difference(*(run.lines_run for run in runs)) if is_branch_selected or not runs else set()
+        pending = [
+            command
+            for command in pending
+            if command.is_destructive and not command.has_run(unselected if command.is_stop else traced, ())
+        ]
     findings, reached_on = list[LintFinding](), list[str]()
     for broken in list_broken_clusters(spec) if spec is not None else ():
         if not pending or findings or stopped():
@@ -131,10 +137,13 @@ def _find_run_effects(run: ScriptRun) -> set[Effect]:
     effects = {effect for call in (*run.calls, *run.changes) for effect in find_effects(call.typed)}
     for change in run.changes:
         effects |= find_effects(change.what) if change.what.startswith("exec in ") else {Effect.OTHER_CHANGE}
-    return effects
+    return effects | {Effect.STOPS_MACHINE} if run.has_stopped_machine else effects
 
 
 def _has_run(command: ChangingCommand, run: ScriptRun) -> bool:
+    # A line can run without its reboot, as in `ssh NODE 'test -f FILE && reboot'`. A refused one is reported elsewhere.
+    if Effect.STOPS_MACHINE in command.effects and not run.has_stopped_machine:
+        return any(Effect.STOPS_MACHINE in find_effects(item.what) for item in run.refused)
     return command.has_run(run.lines_run, () if command.is_shell else _find_run_effects(run))
 
 

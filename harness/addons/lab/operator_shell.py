@@ -22,7 +22,7 @@ from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kubectl import InProcessKubectl, NeedsRealKubectl
-from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, Containers, NotRunning
+from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUIRED_FILE, Containers, NotRunning
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
@@ -81,10 +81,10 @@ class OperatorShell(ShellHooks):
     def move(self, here: Sequence[str], folder: str) -> None:
         """Move the session to the nodes ``here``, with ``folder`` as the working directory."""
         self.here, directory = here, self.cluster.spec.directory
-        tree = self.containers.nodes.files(here[0]) if self.cluster.machines.find_by_name(here[0]) else FileTree()
-        self.shell.files = ProcessFiles(
-            self._files, [Mount(path, tree, directory) for path in (directory, CONTAINER_DB_DIRECTORY)]
-        )
+        tree = self.containers.node_files(here[0]) if self.cluster.machines.find_by_name(here[0]) else FileTree()
+        mounts = [Mount(path, tree, directory) for path in (directory, CONTAINER_DB_DIRECTORY)]
+        mounts.append(Mount(REBOOT_REQUIRED_FILE, tree, REBOOT_REQUIRED_FILE))
+        self.shell.files = ProcessFiles(self._files, mounts)
         self.shell.files.cwd = folder
 
     def missing(self, shell: Shell, name: str) -> str:

@@ -37,7 +37,13 @@ from harness.addons.runbooks.infer_cluster import InferredCluster
 from harness.addons.runbooks.name_mapping import ExampleCluster, NameMapping, is_placeholder
 from harness.addons.runbooks.sections import ProcedureSection, split_procedures
 from harness.addons.runbooks.to_steps import convert_to_steps, find_target
-from harness.addons.runbooks.unreached import UnreachedChanges, advise_reaching, describe_lines, find_changing_commands
+from harness.addons.runbooks.unreached import (
+    UnreachedChanges,
+    advise_reaching,
+    describe_lines,
+    find_changing_commands,
+    find_changing_tasks,
+)
 from harness.cluster import DATABASES, ClusterView, Node
 from harness.cluster.addresses import find_addresses, host_of, is_ip, split_list
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -192,6 +198,8 @@ def read_runbook(
     commands = [part for part in parsed if isinstance(part, RunbookCommand)]
     unclear = [part for part in parsed if isinstance(part, UnrecognizedLine)]
     texts = [*(entry.text for entry in commands), *(entry.text for entry in unclear)]
+    procedures = split_procedures(parsed, view.label[0], verb)
+    _check_playbook(name, text, procedures)
     if not any(map(tools.reaches_cluster, texts)):
         if suggest_sandbox(name, text) and tools.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
             problem = tag(
@@ -214,7 +222,6 @@ def read_runbook(
         raise BadInput(
             tag(problem, ReadFailure.NO_RECOGNIZED_COMMAND), todo=f"expected {first.expected}{suggest_sandbox(name)}"
         )
-    procedures = split_procedures(parsed, view.label[0], verb)
     if not procedures:
         raise _check_read_only(_unknown_purpose_error(name, commands, unclear), name, text)
     runbooks = []
@@ -268,6 +275,16 @@ def read_runbook(
         runbooks.append(replace(runbook, fits=matches_cluster and is_whole and not procedures[1:]))
     encoding_problem = source_file.find_encoding_problem(data, text, name)
     return tuple(replace(runbook, wrong_for_bash=encoding_problem) for runbook in runbooks)
+
+
+def _check_playbook(name: str, text: str, procedures: Sequence[ProcedureSection]) -> None:
+    """Raise :class:`UnreachedChanges` for a playbook that changes the cluster, but that only a run can evaluate."""
+    if not procedures and (tasks := find_changing_tasks(Path(name), text)):
+        raise UnreachedChanges(
+            tag(f"{name} has tasks that change the cluster but were not tested", ReadFailure.UNREACHED_CHANGES),
+            why=describe_lines(tasks),
+            todo="make sure that Ansible can run them in the sandbox (see docs/reference/runbook-formats.md)",
+        )
 
 
 def _check_read_only(error: BadInput, name: str, text: str) -> BadInput:

@@ -39,8 +39,22 @@ class Effect(Enum):
     STOPS_ALL_MEMBERS = auto()
     OTHER_CHANGE = auto()
     CHANGES_VERSION = auto()
+    STOPS_MACHINE = auto()
+    DRAINS_NODE = auto()
+    RESTARTS_POD = auto()
 
 
+_STOPS = frozenset((Effect.STOPS_MACHINE, Effect.DRAINS_NODE, Effect.RESTARTS_POD))
+_OPTIONS = r"(?:-\S+ (?:[^-\s]\S* )?)*"
+_KUBECTL = rf"(?:\b(?:kubectl|kc?)[ (]|\$[({{]?[Kk]\w*[)}}]? ){_OPTIONS}"
+"""The start of a kubectl command, which may be called through a short wrapper or a variable."""
+_COMMAND_START = (
+    rf"(?:^@?|[;&|] ?|\b(?:then|else|do|sudo|nohup|systemctl|sh|ssh {_OPTIONS}(?:\S*{{{{.*?}}}}|\S+)) (?:-\S+ )*"
+    r"|\b(?:shell|command|raw|cmd): (?:[|>]-? )?| -- |\bchroot \S+ |^\w*(?:ssh|remote|run|on)\w* \$\S+ |\bssh\(\w+, )"
+)
+"""The text before a program's name. It distinguishes the command ``reboot`` from the same word in a message."""
+_MAY_NAME_MEMBER = re.compile(r"central|-leader|crictl|^(?!.*(?:ovs|controller|cni|pinger|monitor|Pending)).*[$`{,]")
+"""A command that names an ovn-central pod, or that computes the name of a pod that may be one."""
 _DATABASE_PATH = (
     r"(?:(?:\S*/)?ovn(?:[ns]b|[*?{$\[])[^\s/]*\.db|(?:\S*/)?ovn[ns]b_db\.?\*"
     r"|/(?:etc|var/lib)/(?:\S+/)?ovn(?:/(?:ovn\S*)?\*(?:\.db)?|/)?)(?![^\s;&|)\],])"
@@ -60,6 +74,15 @@ _PATTERNS = {
         r"|(?!.*nodeName=)pods? [^$`]*app=ovn-central\b)"
     ),
     Effect.CHANGES_VERSION: re.compile(r"\bset image .*ov[ns]|\bhelm upgrade (?=.*kube-?ovn).*(?:--version\b|tag=)"),
+    Effect.STOPS_MACHINE: re.compile(
+        rf"{_COMMAND_START}(?:/\S*/)?(?:reboot|poweroff|halt|shutdown(?! -c)|init [06])"
+        r"(?= ?(?:$|[;&|)\],>])| (?:[-+$\d#]|now\b|\w+[:=]|[A-Z]+$|fi\b|sleep |echo |exit\b))"
+    ),
+    Effect.DRAINS_NODE: re.compile(rf"{_KUBECTL}drain "),
+    Effect.RESTARTS_POD: re.compile(
+        rf"{_KUBECTL}(?:delete {_OPTIONS}(?:po(?:ds?)?\b|\$\{{?(?i:pod)\b)|rollout restart .*\bovn-central\b)"
+        r"|\bcrictl stop "
+    ),
     Effect.OTHER_CHANGE: re.compile(
         r"\bkubectl (?:-\S+ (?:[^-\s]\S* )?)*(?:delete (?:-\S+ (?:[^-\s]\S* )?)*(?:po|no)|label no|drain "
         r"|(?:scale|patch|set env|rollout (?:restart|undo)) .*\bovn-central\b)|\bhelm upgrade .*kube-?ovn"
@@ -100,7 +123,15 @@ class ChangingCommand:
 
     @property
     def is_destructive(self) -> bool:
-        return bool(self.effects - {Effect.OTHER_CHANGE})
+        effects = self.effects - {Effect.OTHER_CHANGE}
+        if effects == {Effect.RESTARTS_POD}:
+            return _MAY_NAME_MEMBER.search(self.text) is not None
+        return bool(effects)
+
+    @property
+    def is_stop(self) -> bool:
+        """Whether the command only stops a machine or its pods. Lint cannot evaluate that without a run."""
+        return self.effects <= _STOPS
 
     def has_run(self, lines: Collection[tuple[str, int]], effects: Collection[Effect]) -> bool:
         """Return whether a run reached this command.
@@ -139,6 +170,8 @@ def find_effects(command: str) -> frozenset[Effect]:
     words = re.sub(r"""["'],\s*f?|["']|\\\n""", lambda match: " " * (len(match[0]) > 1), command).split()
     text = " ".join(words[:_MAX_WORDS])[:MAX_LINE_BYTES]
     effects = {effect for effect, pattern in _PATTERNS.items() if pattern.search(text)}
+    if Effect.STOPS_ALL_MEMBERS in effects:
+        effects.discard(Effect.RESTARTS_POD)
     return frozenset(effects - {Effect.OTHER_CHANGE} or effects)
 
 
@@ -229,8 +262,14 @@ def _scan_other_program(content: str) -> Iterator[ChangingCommand]:
             yield ChangingCommand("", lines, " ".join(text.split()), effects, is_shell=False)
 
 
-def _scan_playbook(content: str) -> Iterator[ChangingCommand]:
-    """Yield the changing commands of the playbook tasks that may be skipped, such as tasks with ``when``.
+def find_changing_tasks(path: Path, content: str) -> list[ChangingCommand]:
+    """Return all tasks of a playbook that change the cluster, or [] if the file is not a playbook."""
+    is_playbook = interpreter_command(path, content)[:1] == ["ansible-playbook"] and "hosts:" in content
+    return [*_scan_playbook(content, only_optional=False)] if is_playbook else []
+
+
+def _scan_playbook(content: str, *, only_optional: bool = True) -> Iterator[ChangingCommand]:
+    """Yield the changing commands of a playbook, by default only of tasks that may be skipped, as with ``when``.
 
     Each task is searched as one command, because YAML can fold a command over several lines.
     """
@@ -239,7 +278,10 @@ def _scan_playbook(content: str) -> Iterator[ChangingCommand]:
         lines = range(first, first + max(1, task.count("\n")))
         first += task.count("\n")
         text = " ".join(line for line in task.split("\n") if not (_PRINTS.match(line) or line.lstrip()[:1] == "#"))
-        if (has_blocks or re.search(r"\b(?:when:|never\b)", text)) and (effects := find_effects(text)):
+        effects = find_effects(text)
+        if re.search(r"(?m)^[ -]*(?:ansible\.\w+\.)?reboot: *(?:$|[{#]|\w+=)", task):
+            effects |= {Effect.STOPS_MACHINE}
+        if effects and (has_blocks or not only_optional or re.search(r"\b(?:when:|never\b)", text)):
             yield ChangingCommand("", lines, " ".join(text.split()), effects, is_shell=False)
 
 

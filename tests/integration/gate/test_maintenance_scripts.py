@@ -63,7 +63,7 @@ def test_gate_does_not_pass_script_with_other_ovnswap_command(tmp_path) -> None:
 
 def assert_rebooted_without_election(run) -> None:
     assert (run.code, run.failures, run.refused) == (0, (), ()), run.output
-    assert sum("reboot" in change.typed for change in run.changes) == len(NODES)
+    assert sum("reboot" in change.typed.lower() for change in run.changes) == len(NODES)
     assert run.judged.history.longest_stall(DATABASES[0]) < 5
 
 

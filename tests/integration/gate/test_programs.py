@@ -197,7 +197,7 @@ ADD_PLAYBOOK_WITHOUT_STALL = (
 PROGRAM_PAIRS = {
     "Makefile": ProgramPair(MAKEFILE_RESTART, "delete $$pod", "delete $(PODS)", 5),
     "restart.sh": ProgramPair(SHELL_RESTART, "nodeName=$node", "nodeName!=$node", 6, arguments=("--", *NODES[:3])),
-    "restart.py": ProgramPair(PYTHON_RESTART, "at + 1", "at + 2", 7),
+    "restart.py": ProgramPair(PYTHON_RESTART, "at + 1", "at + 2", 21),
     "each.sh": ProgramPair(XARGS_RESTART, "-P 1", "-P 2", 6),
     "copy.sh": ProgramPair(REBUILD_SCRIPT, "ssh -n", "ssh", 15, "is missing acknowledged writes"),
     "add.yml": ProgramPair(ADD_PLAYBOOK, "replicas: 4", "replicas: 1", 17),

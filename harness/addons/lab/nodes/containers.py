@@ -6,7 +6,7 @@ import posixpath
 from collections.abc import Callable, Mapping
 
 from fake_kube import api_errors as answers
-from fake_kube.objects import Object
+from fake_kube.objects import Object, uid
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.nodes.backends import SimulatedNodes, create_nodes
 from harness.addons.lab.nodes.system_tools import system_programs
@@ -17,6 +17,9 @@ from harness.addons.lab.shell.interpreter import Shell, ShellProgram, Streams, U
 
 NODE_SHELL_NAMESPACE = "ovnswap-nodes"
 """A hidden namespace whose pods represent the nodes. The lab's ssh program reaches a node by an exec into them."""
+REBOOT_REQUIRED_FILE = "/run/reboot-required"
+"""The file with which Debian and Ubuntu request a reboot. Each node has it until it reboots."""
+_BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id"
 
 
 CallSite = tuple[str, tuple[int, ...], tuple[str, ...]]
@@ -46,6 +49,7 @@ class Containers:
         self._clock = times
         self.nodes = create_nodes(cluster)
         self._container_files: dict[tuple[str, int], FileTree] = {}
+        self._boot_ids: dict[str, str] = {}
 
     def container_shell(self, pod: Object, container: str) -> Shell:
         """Return a shell in a container of ``pod``. Raise :class:`NotRunning` if the container is unavailable."""
@@ -94,9 +98,27 @@ class Containers:
             raise NotRunning(f"ssh: Could not resolve hostname {node}: Name or service not known")
         if not machine.powered:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
-        files = ProcessFiles(self.nodes.files(machine.name))
+        files = ProcessFiles(self.node_files(machine.name))
         files.cwd = "/root"
         return self._create_shell(machine.name, files, {}, system_programs(self._cluster, machine.name))
+
+    def node_files(self, node: str) -> FileTree:
+        """Return the files of ``node``, after updating those that change when it boots."""
+        files, previous = self.nodes.files(node), self._boot_ids.get(node)
+        with self._cluster.guard():
+            item = self._cluster.kube.store.find("Node", "", node)
+        # A machine keeps running if its Node is deleted.
+        reported = (item or {}).get("status", {}).get("nodeInfo", {}).get("bootID")
+        boot_id = self._boot_ids[node] = reported or previous or uid("boot", node)
+        if boot_id == previous:
+            return files
+        files.make_folder(posixpath.dirname(_BOOT_ID_FILE))
+        files.write(_BOOT_ID_FILE, f"{boot_id}\n".encode())
+        if previous is None:
+            files.write(REBOOT_REQUIRED_FILE, b"*** System restart required ***\n")
+        else:
+            files.remove(REBOOT_REQUIRED_FILE)
+        return files
 
     def _create_shell(
         self,

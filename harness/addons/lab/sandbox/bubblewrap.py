@@ -61,11 +61,12 @@ WRAPPER_PROGRAMS = ("env", "flock", "nice", "nohup", "setsid", "stdbuf", "timeou
 INSTALL_COMMAND = "apt-get install bubblewrap"
 ANSIBLE_ENVIRONMENT = {
     "ANSIBLE_CALLBACK_PLUGINS": "/lab/inside/ansible",
-    "ANSIBLE_FORKS": "1",
+    "ANSIBLE_FORKS": "${ANSIBLE_FORKS:-1}",
     "ANSIBLE_INVENTORY": "/lab/inventory",
     "ANSIBLE_PIPELINING": "1",
+    "ANSIBLE_TRANSFORM_INVALID_GROUP_CHARS": "ignore",
 }
-"""Ansible settings that run tasks on one node at a time, through the ssh program."""
+"""Ansible settings that run tasks through the ssh program, by default on one node at a time so that runs repeat."""
 
 
 def unavailable_reason() -> str:

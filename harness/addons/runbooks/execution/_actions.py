@@ -32,6 +32,7 @@ class _State:
     files: frozenset[str]
     template: object
     """The pod template of ovn-central. A view does not show all of it."""
+    is_powered: bool
 
 
 class ActionReporter:
@@ -40,6 +41,7 @@ class ActionReporter:
     def __init__(self, cluster: SimulatedExecutor, observer: Observer) -> None:
         self._cluster, self._observer = cluster, observer
         self.stopped_nodes: list[str] = []
+        self.has_stopped_machine = False
         self._open: dict[int, tuple[RecordedRequest, str, _State]] = {}
         """The requests in progress by change number, each with the node on which it runs and the last known state."""
 
@@ -68,11 +70,13 @@ class ActionReporter:
             files = frozenset(db.file for db in DATABASES if db in machine.disks)
         central = self._cluster.kube.store.find("Deployment", self._cluster.spec.namespace, CENTRAL)
         template = central["spec"]["template"] if central is not None else None
-        return _State(self._cluster.now(), self._cluster.view(), running, files, template)
+        is_powered = machine is not None and machine.powered
+        return _State(self._cluster.now(), self._cluster.view(), running, files, template, is_powered)
 
     def _report(self, request: RecordedRequest, node: str, before: _State) -> _State:
         """Report what ``request`` has changed since the state ``before``, and return the current state."""
         after = self._read_state(node)
+        self.has_stopped_machine |= before.is_powered and not after.is_powered
         if node:
             changes = [*_diff_node(request, node, before, after, is_last=request.number not in self._open)]
         else:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from pathlib import Path
 
 from harness.addons.cmdline._ovnswap_syntax import find_changed_nodes
@@ -40,6 +42,8 @@ _CALL_BY_PATH_PATTERN = re.compile(
     rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|ovnswap|{'|'.join(EXTERNAL_PROGRAMS)})(?![\w.-])"
 )
 """The absolute path of a program that the lab replaces with its own version."""
+_REBOOT_MODULE = re.compile(r"\breboot:|\b(?:action|module): *[\w.]*reboot\b")
+_DEFAULT_ANSIBLE_FORKS = 5
 _NODE_ARGUMENT_PATTERN = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
     r"|\b(?:drain|cordon|uncordon) )([a-z0-9][a-z0-9.-]*)(?: '?[\w./-]+?(-|=\S*)'?(?= |$))?"
@@ -143,10 +147,15 @@ class PreparedProgram:
         for number, (name, text) in enumerate(self.file_contents.items()):
             rewritten = rewrite_script_paths(_CALL_BY_PATH_PATTERN.sub(r"/lab/programs/\1", text), self.visible_paths)
             rewritten = rewrite_stub_paths(rewritten, get_stubs())
+            if self.command[0] == "ansible-playbook":  # Tasks read a copy of the node's file (see inside/programs.py).
+                rewritten = rewritten.replace("/proc/sys/kernel/random/boot_id", "/run/boot_id")
             if not name or rewritten != text or text.startswith("#!"):
                 (copy := folder / f"script{number}").write_text(rewritten, encoding="utf-8")
                 copy.chmod(0o755)
                 options += ["--ro-bind", str(copy), f"/script/{name or Path(self.command[1]).name}"]
+        # The reboot module waits for its node, so a single fork would hide that all nodes reboot concurrently.
+        if any(_REBOOT_MODULE.search(text) for text in self.file_contents.values()):
+            options += ["--setenv", "ANSIBLE_FORKS", str(_DEFAULT_ANSIBLE_FORKS)]
         return [*options, *mount_stubs(get_stubs(), folder, self.visible_paths), "--chdir", "/script"]
 
     def find_file_name(self, file: str) -> str | None:
@@ -165,9 +174,15 @@ class PreparedProgram:
         for line, file in zip(request.lines, request.files or [""] * len(request.lines), strict=False):
             name = self.find_file_name(file)
             if name is not None and 0 < line <= len(lines := self.file_contents[name].splitlines()):
-                candidates.append((re.search(r"\$\{?[@*]", lines[line - 1]) is not None, len(candidates), name, line))
+                is_wrapper = re.search(r"\$\{?[@*]", lines[line - 1]) is not None
+                if self.command[0].startswith("python"):
+                    is_wrapper |= line in _find_python_wrapper_lines(self.file_contents[name])
+                candidates.append((is_wrapper, len(candidates), name, line))
         if candidates:
-            return replace(request, lines=(min(candidates)[3],), files=(min(candidates)[2],))
+            _, _, name, line = min(candidates)
+            if name.endswith((".yml", ".yaml")) or (not name and self.command[0] == "ansible-playbook"):
+                line = _find_line_in_task(self.file_contents[name], line, request.typed or request.what)
+            return replace(request, lines=(line,), files=(name,))
         request_words = set(re.findall(r"[\w.-]{2,}", request.typed or request.what))
         verbs = request_words & {"kick", "backup", "status", "env", "ssh", "helm"} or {
             request.client_name.rpartition(" ")[2]
@@ -202,6 +217,32 @@ class PreparedProgram:
             else request.lines
         )
         return replace(request, lines=lines, files=(request.file and str(self.root / request.file),))
+
+
+@lru_cache(maxsize=8)
+def _find_python_wrapper_lines(source: str) -> frozenset[int]:
+    """Return the lines of the functions that receive a command from their caller, such as ``kubectl(*args)``."""
+    lines = set[int]()
+    with suppress(SyntaxError, ValueError, RecursionError):
+        for function in (node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FunctionDef)):
+            names = {parameter.arg for parameter in function.args.args}
+            if function.args.vararg or names & {"cmd", "command"}:
+                lines.update(range(function.lineno, (function.end_lineno or function.lineno) + 1))
+    return frozenset(lines)
+
+
+def _find_line_in_task(playbook: str, first: int, command: str) -> int:
+    """Return the line that shares the most words with ``command``, in the Ansible task that starts at ``first``."""
+    lines, words = playbook.splitlines()[first - 1 :], set(re.findall(r"[\w.-]{2,}", command))
+    indent = len(lines[0]) - len(lines[0].lstrip())
+    scores = dict[int, int]()
+    for number, line in enumerate(lines, first):
+        code = line.partition("#")[0]
+        if number > first and code[: indent + 1].strip():
+            break
+        if code.strip() and not code.lstrip(" -").startswith("name:"):
+            scores[number] = len(words.intersection(re.findall(r"[\w.-]{2,}", code)))
+    return max(scores, key=lambda number: scores[number], default=first)
 
 
 def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:

@@ -40,6 +40,7 @@ from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.addons.runbooks.execution.program import infer_program_cluster as infer_program_cluster  # noqa: PLC0414
 from harness.addons.runbooks.execution.recovery_causes import RecoveryMistake, RecoveryObserver
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
+from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
@@ -99,7 +100,7 @@ SHORT_RUN_SECONDS = 300.0
 """The time limit for a run that only needs to observe the first changes, in simulated seconds."""
 SERVER_STOP_SECONDS = 1.0
 """The time that a change usually takes to stop a server, in simulated seconds."""
-INVENTORY_GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
+INVENTORY_GROUPS = MEMBER_GROUPS
 """The groups in the lab's Ansible inventory that contain all members."""
 RECOVERY_SECONDS = 300.0
 """The time allowed for pods to become Ready after a fault ends, in simulated seconds."""
@@ -172,6 +173,8 @@ class ScriptRun:
     """Whether an injected fault made one of the script's calls fail."""
     missing_programs: tuple[str, ...] = ()
     """The programs that the script called, but that the lab could not run."""
+    has_stopped_machine: bool = False
+    """Whether one of the script's commands rebooted or powered off a node."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -705,6 +708,7 @@ class _RunSupervisor:
             stopped_nodes=tuple(self._actions.stopped_nodes),
             has_failed_call=change_log.failed_calls > 0,
             missing_programs=tuple(change_log.missing_programs),
+            has_stopped_machine=self._actions.has_stopped_machine,
         )
 
 
@@ -794,7 +798,7 @@ def open_sandbox_lab(
 def build_inventory(spec: ClusterSpec) -> str:
     """Return an Ansible inventory of all nodes, which also lists the members under common group names."""
     members = "\n".join(spec.node_names()[: spec.members])
-    groups = "\n".join(f"[{name}]\n{members}" for name in INVENTORY_GROUPS)
+    groups = "\n".join(f"[{name}]\n{members}" for name in INVENTORY_GROUPS if name not in spec.node_names())
     return "\n".join(
         [*spec.node_names(), groups, "[all:vars]", "ansible_python_interpreter={{ ansible_playbook_python }}", ""]
     )

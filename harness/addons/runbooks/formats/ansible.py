@@ -14,6 +14,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from harness.addons.cmdline import detect as tools
+from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER
 from harness.addons.runbooks.formats.source_file import SourceCommand
 
@@ -65,10 +66,6 @@ _FULL_NAME = re.compile(r"[a-z]\w*\.\w+\.\w+")
 _EXPECTED_KNOWN_MODULE = "a command or a supported Ansible module (see docs/reference/runbook-formats.md)"
 _EXPECTED_NO_CONDITION = "an unconditional task, because ovnswap cannot determine whether this one runs"
 _HOST_CONDITION_PATTERN = re.compile(r"inventory_hostname == ['\"]([\w.-]+)['\"]")
-_MEMBER_GROUP_PATTERN = re.compile(
-    r"all|\*|(?:kube[_-]?)?(?:masters?|control[_-]?planes?)(?:[_-]nodes?)?|ovn[_-]central", re.IGNORECASE
-)
-"""Common names of inventory groups that contain all members."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +195,7 @@ def _format_hosts(value: Any) -> str:
     """Return a play's hosts as a comma-separated list, or "" for the Ansible control node."""
     names = value if isinstance(value, list) else re.split(r"[,:]", value) if "{{" not in value else [value]
     names = [
-        EVERY_MEMBER if _MEMBER_GROUP_PATTERN.fullmatch(name.strip()) else name.strip().replace(" ", "")
+        EVERY_MEMBER if name.strip().lower() in ("all", "*", *MEMBER_GROUPS) else name.strip().replace(" ", "")
         for name in names
     ]
     return ",".join(dict.fromkeys(name for name in names if name not in ("", "localhost", "127.0.0.1")))

@@ -135,7 +135,8 @@ def find_encoding_problem(data: bytes, text: str, name: str) -> tuple[int, str] 
 
 
 def is_shell(text: str, name: str) -> bool:
-    return name.endswith((".sh", ".bash")) or text.startswith("#!")
+    has_shebang = text.startswith("#!") and "ansible-playbook" not in text.partition("\n")[0]
+    return name.endswith((".sh", ".bash")) or has_shebang
 
 
 def interpreter_command(path: Path, content: str) -> list[str]:

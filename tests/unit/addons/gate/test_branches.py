@@ -151,7 +151,7 @@ def test_only_conditional_tasks_of_playbook_are_searched() -> None:
         ("find /etc/origin/ovn -name '*.db' -delete", Effect.REMOVES_FILES),
         ("ovn-appctl -t nb.ctl cluster/leave OVN_Northbound", Effect.REMOVES_MEMBER),
         (f"{K} delete pods --selector app=ovn-central", Effect.STOPS_ALL_MEMBERS),
-        (f"{K} delete pod $pod", Effect.OTHER_CHANGE),
+        (f"{K} delete pod $pod", Effect.RESTARTS_POD),
         ("rm /etc/ovn/ovnnb_db.20260101.backup", None),
         pytest.param("kubectl delete " + "-a " * 90, None, id="many-options"),
         ("cp /etc/origin/ovn/ovnnb_db.db /root", None),

@@ -17,6 +17,11 @@ UNITS = {"": 1, "ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 LONG_TIMEOUT = "3600s"
 REBOOT = re.compile(r"(sudo )?(systemctl )?reboot")
 """A command of Ansible's raw module that must run on the node itself."""
+_POWER_PROGRAM_PATH = re.compile(r"(?<![\w/])(?:/usr(?:/local)?)?/s?bin/(reboot|shutdown|poweroff|halt|systemctl)\b")
+_BOOT_ID, _BOOT_ID_COPY = "/proc/sys/kernel/random/boot_id", "/run/boot_id"
+_REBOOT_REQUIRED = ("/run/reboot-required", "/var/run/reboot-required")
+_UNREACHABLE = 255
+"""The exit code with which ssh reports a failed connection."""
 
 
 def alarm(word: str, seconds: float) -> socket.socket:
@@ -118,6 +123,8 @@ def ssh() -> None:
     if "-n" in args[:-2]:
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     while args and args[0].startswith("-"):
+        if args[0] == "-O":  # Ansible queries its shared connection after a reboot, but the lab has none.
+            sys.exit(_UNREACHABLE)
         del args[: 2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", args[0]) else 1]
     if not args:
         sys.exit("usage: ssh [USER@]NODE COMMAND")
@@ -125,10 +132,36 @@ def ssh() -> None:
     program, node = os.environ["OVNSWAP_LAB_KUBECTL"] if SPEED else "kubectl", args[0].rpartition("@")[2]
     on_nodes = [program, "exec", "-n", "ovnswap-nodes"]
     if "ANSIBLE_INVENTORY" in os.environ and not REBOOT.fullmatch(" ".join(args[1:])):
-        sys.exit(by_ansible([*on_nodes, node, "--"], " ".join(args[1:])))
+        sys.exit(_run_ansible_task(node, [*on_nodes, node, "--"], " ".join(args[1:])))
     reads = ["-i"] if SPEED or not os.path.samestat(os.fstat(0), os.stat(os.devnull)) else []
     shell = [*reads, node, "--", "sh", "-c", " ".join(args[1:])] if args[1:] else ["-it", node, "--", "bash"]
     os.execvp(program, [*on_nodes, *shell])
+
+
+def _run_ansible_task(node: str, on_node: list[str], command: str) -> int:
+    """Run an Ansible ``command`` with local copies of the node's boot files. Fail like ssh if the node is down."""
+    import fcntl
+    import subprocess
+
+    with open("/run/lock/ovnswap-node", "w") as lock:
+        # All nodes share the paths of the copies. If a task calls ssh itself, its parent already holds the lock.
+        if "OVNSWAP_LAB_NODE" not in os.environ:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        os.environ["OVNSWAP_LAB_NODE"] = node
+        query = [*on_node, "cat", _BOOT_ID]
+        boot_id = subprocess.run(query, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False).stdout
+        if not boot_id:
+            return _UNREACHABLE
+        Path(_BOOT_ID_COPY).write_bytes(boot_id)
+        query = [*on_node, "cat", _REBOOT_REQUIRED[0]]
+        request = subprocess.run(query, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False).stdout
+        for path in map(Path, _REBOOT_REQUIRED):
+            if request:
+                path.write_text(request)
+            else:
+                path.unlink(missing_ok=True)
+        command = _POWER_PROGRAM_PATH.sub(r"/lab/programs/\1", command)
+        return by_ansible(on_node, command.replace(_BOOT_ID, _BOOT_ID_COPY))
 
 
 def by_ansible(on_node: list[str], command: str) -> int:

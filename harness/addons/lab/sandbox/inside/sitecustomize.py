@@ -246,7 +246,10 @@ AUDITED_EVENTS = ("subprocess.Popen", "os.system", "http.client.send")
 def audit_hook(event: str, arguments: tuple[Any, ...]) -> None:
     if event in AUDITED_EVENTS:
         frames = traceback.walk_stack(None)
-        if lines := [line for frame, line in frames if frame.f_code.co_filename == sys.argv[0]]:
+        lines = [line for frame, line in frames if frame.f_code.co_filename == sys.argv[0]]
+        if "ANSIBLE_INVENTORY" in os.environ:
+            lines = []  # Keep the location of the task, which the callback plugin has reported.
+        if lines:
             programs.tell(lines)
         if event == "subprocess.Popen":
             name, args, folder = os.fsdecode(arguments[0]), map(os.fsdecode, arguments[1]), arguments[2] or ""
