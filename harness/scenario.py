@@ -425,6 +425,10 @@ def _classify_conditions(session: ScenarioExecutor, *, had_faults: bool) -> RunC
 
 
 def _procedure_label(plan: Plan) -> str:
+    """Return the plan's name in the summary. A built-in plan to which the user has added steps is a custom plan."""
+    has_own_steps = any(getattr(step, "origin", None) for step in plan.steps)  # A mutant wraps a step.
+    if has_own_steps and plan.procedure in (ProcedureName.GUARDED, ProcedureName.DOCUMENTED):
+        return f"custom {plan.verb}"
     return f"{plan.procedure or 'custom'} {plan.verb}"
 
 

@@ -40,6 +40,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data as data
+from harness.report._brief import format_first_failure
 from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_live import RehearsalLive
 from harness.report.rehearsal_plan import step_lines
@@ -114,12 +115,6 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
                 print_message(line)
             rehearsal = rehearse.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
         stop.set_deadline(request.deadline(CHART_BUDGET_FRACTION))
-        if options.form == "json":
-            write_with_fallback(data.dump(rehearsal_data(rehearsal)), options.path)
-        else:
-            write_with_fallback(
-                "\n".join(rehearsal_lines(rehearsal, details=options.details)), options.path, folds=True
-            )
         coverage = receipt.coverage_extent(len(rehearsal.tally.tried), rehearsal.cells, rehearsal.stopped)
         code = (
             ExitCode.INTERRUPTED
@@ -130,6 +125,12 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
             print_message(
                 "note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7"
             )
+        if options.form == "json":
+            write_with_fallback(data.dump(rehearsal_data(rehearsal)), options.path)
+        else:
+            text = "\n".join(rehearsal_lines(rehearsal, details=options.details))
+            # A short pass already has a fixed width.
+            write_with_fallback(text, options.path, folds=options.details or rehearsal.verdict != "passed")
         try:
             _write_reports(rehearsal, options.report, fault_free, baseline, origin)
         except BadInput as error:
@@ -190,10 +191,14 @@ class _TerminalListener(ProgressListener):
     def track_runs(self, runs: int, fault_step_combinations: int) -> Iterator[ProgressCallback]:
         console = progress_console()
         last_report, time_left = time.monotonic(), TimeLeft(runs, self._deadline)
+        has_failed = False
         with RehearsalLive(console if can_redraw(console) else None, runs, fault_step_combinations) as live:
 
             def show(tally: RehearsalTally, seconds: float) -> None:
-                nonlocal last_report
+                nonlocal last_report, has_failed
+                if not has_failed and tally.failed_runs:
+                    has_failed = True
+                    print_message(format_first_failure(tally.runs, tally.failures[0].shortest_run))
                 time_left.update(tally.runs, seconds)
                 live.show(tally, seconds, time_left.text)
                 if not live.is_enabled and time.monotonic() - last_report >= PROGRESS_INTERVAL:

@@ -129,6 +129,8 @@ class Rehearsal:
         changing: The titles of the steps that modify the cluster, by step number.
         exposure: The steps during which the cluster cannot tolerate a failure.
         switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
+        fault_free_stall: The longest write stall of that run, in seconds.
+        command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
     """
 
     case: Case
@@ -149,6 +151,8 @@ class Rehearsal:
     changing: Mapping[int, str] = field(default_factory=dict)
     exposure: Exposure | None = None
     switch_restarts: SwitchRestarts | None = None
+    fault_free_stall: float = 0.0
+    command_step_count: int = 0
 
     @property
     def complete(self) -> bool:
@@ -236,6 +240,8 @@ class RehearsalCases:
         mutating_steps: The titles of the steps that modify the cluster, by step number.
         exposure: The steps during which the cluster cannot tolerate a failure.
         switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
+        fault_free_stall: The longest write stall of that run, in seconds.
+        command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
     """
 
     cases: Iterable[Case]
@@ -247,6 +253,8 @@ class RehearsalCases:
     estimate: Estimate = field(default=Estimate(0.0, 1))
     exposure: Exposure | None = None
     switch_restarts: SwitchRestarts | None = None
+    fault_free_stall: float = 0.0
+    command_step_count: int = 0
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -432,10 +440,17 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     if request.backend != "sim":
         request = replace(request, faults=supported_faults(request, listener))
     started = time.process_time()
-    cases = RehearsalCases.build(request, single_faults.find_injection_points(request.case))
+    points = single_faults.find_injection_points(request.case)
+    cases = RehearsalCases.build(request, points)
     cases = replace(cases, estimate=_estimate(request, cases, time.process_time() - started))
     cases = replace(cases, exposure=measure_exposure(request.case))
-    cases = replace(cases, switch_restarts=single_run.run(request.case).switch_restarts)
+    fault_free = single_run.run(request.case)
+    cases = replace(
+        cases,
+        switch_restarts=fault_free.switch_restarts,
+        fault_free_stall=max(fault_free.stalls),
+        command_step_count=len({point.step for point in points if point.is_before_command}),
+    )
     if request.backend != "sim":
         translated = translate_to_backend(request.case, request.backend).wanted
         cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))
@@ -482,6 +497,8 @@ def run_rehearsal(
         changing=cases.mutating_steps,
         exposure=cases.exposure,
         switch_restarts=cases.switch_restarts,
+        fault_free_stall=cases.fault_free_stall,
+        command_step_count=cases.command_step_count,
     )
 
 

@@ -72,6 +72,7 @@ class RehearsalTally:
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
         skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
+        skipped_steps: The procedure's own steps that a handover to the guarded procedure skipped in any run.
     """
 
     def __init__(self) -> None:
@@ -85,6 +86,7 @@ class RehearsalTally:
         self.passed_with_quorum_loss = 0
         self.exposure_cost = FailureCost()
         self.skipped_handovers = SkippedHandovers()
+        self.skipped_steps: set[str] = set()
         self._failures: dict[tuple[str, str], FailureGroup] = {}
         self._attributed_failures: dict[tuple[str, str], FailureGroup] = {}
 
@@ -117,6 +119,7 @@ class RehearsalTally:
         self.runs += 1
         self.exposure_cost.add(summary)
         self.skipped_handovers.add(summary.switch_restarts, summary.case.hits)
+        self.skipped_steps.update(summary.skipped_steps or ())
         self.verdicts[summary.verdict] += 1
         name = ", ".join(fault.trouble for fault in summary.case.hits) or "none"
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1

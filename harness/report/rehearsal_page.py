@@ -27,7 +27,13 @@ from harness.report._rehearsal_change import build_plan_section, build_rollback_
 from harness.report._rehearsal_results import build_faults_section, build_results_section
 from harness.report._rehearsal_risks import build_risks_section
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
-from harness.report.rehearsal_text import replay_command, subject, verdict_line
+from harness.report.rehearsal_text import (
+    conclusion_lines,
+    find_worst_failure,
+    replay_command,
+    short_verdict_line,
+    subject,
+)
 from harness.report.wording import format_violation
 from harness.util.quoting import clean
 from harness.util.text_files import display_name
@@ -66,10 +72,13 @@ def rehearsal_page(
         shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options), heading)
         runs.append(ReportRun("Baseline run without faults", (shown,)))
     other_failures = _other_failures_table(rehearsal, len(recordings))
+    worst = find_worst_failure(rehearsal)
     return Page(
         title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
         verdict=_page_verdict(rehearsal),
-        summary=verdict_line(rehearsal).removeprefix("verdict: "),
+        summary=short_verdict_line(rehearsal).removeprefix("verdict: "),
+        conclusion=tuple(conclusion_lines(rehearsal)),
+        replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
         facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
         tables=(other_failures,) if other_failures.rows else (),
         runs=tuple(runs),

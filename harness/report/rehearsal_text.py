@@ -12,6 +12,7 @@ from typing import Any
 from harness.cluster.event_tags import AttemptEvent, is_step_start
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
+from harness.invariants._damage import Damage, rate_damage
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import (
     MAX_TRACED_FAILURES,
@@ -26,6 +27,7 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_metrics_data
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
+from harness.report._brief import WIDTH, Remark, describe_cause, format_remarks, list_disruptions, list_omissions
 from harness.report._exposure_text import exposure_data, exposure_lines
 from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.wording import format_count
@@ -143,6 +145,10 @@ def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str
     return lines
 
 
+def _count_first_round(rehearsal: Rehearsal) -> int:
+    return rehearsal.cells // max(1, len(rehearsal.troubles)) * len(fault_catalogue.FAULTS)
+
+
 def _command_for_first_round(rehearsal: Rehearsal) -> str:
     """Return the user's command with its limits replaced by enough runs to try every fault type at every step."""
     tokens, arguments = iter(shlex.split(rehearsal.options.command_line)), list[str]()
@@ -152,7 +158,7 @@ def _command_for_first_round(rehearsal: Rehearsal) -> str:
         else:
             arguments.append(argument)
     if not rehearsal.pairs:
-        arguments += ["--runs", str(rehearsal.cells // max(1, len(rehearsal.troubles)) * len(fault_catalogue.FAULTS))]
+        arguments += ["--runs", str(_count_first_round(rehearsal))]
     return (
         shlex.join(arguments) if rehearsal.options.command_line else f"rerun with {shlex.join(arguments) or 'no limit'}"
     )
@@ -161,38 +167,108 @@ def _command_for_first_round(rehearsal: Rehearsal) -> str:
 def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     """Format the verdict, any coverage gaps, the failures with their replay commands, and the worst metrics.
 
-    ``details`` adds the event log of each failure and a table of outcomes by fault type.
+    If ``details`` is false, explain only one failure, and end with the verdict, its cause and the next command.
     """
+    if not details:
+        verdict = short_verdict_line(rehearsal)
+        return [*_evidence_lines(rehearsal), verdict, *conclusion_lines(rehearsal), _suggest_next_command(rehearsal)]
     tally = rehearsal.tally
     lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
     if passed and (gaps := describe_gaps(rehearsal)):
         lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
+    lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     lines += [
         f"{label}: {text}" for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers)
     ]
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
-        frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
-        lines += ["", f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"]
-        lines += [f"  {line}" for line in explanation_lines(failure.shortest_run)]
-        if details:
-            lines += ["  event log:", *(f"    {line}" for line in event_log_lines(failure.shortest_run))]
-        lines += [f"  OVS bug: {failure.ovs_bug}"] if failure.ovs_bug else []
+        lines += ["", *_failure_lines(failure, details=True)]
         lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
-        lines += (
-            [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"] if details else []
-        )
+        lines += [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"]
     omitted = len(tally.failures) - MAX_TRACED_FAILURES
     lines += ["", f"{format_count(omitted, 'more failure')} not shown; use -o json to list all"] if omitted > 0 else []
-    lines += ["", *_metric_lines(rehearsal, details=details)]
-    if not details:
-        return [*lines, "more: use -v to show the outcomes for each fault type"]
-    return [*lines, "", *fault_table(tally), *attributed_failure_lines(tally)]
+    return [*lines, "", *_metric_lines(rehearsal), "", *fault_table(tally), *attributed_failure_lines(tally)]
 
 
-def _metric_lines(rehearsal: Rehearsal, *, details: bool) -> Iterator[str]:
+def _failure_lines(failure: FailureGroup, *, details: bool) -> Iterator[str]:
+    frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
+    yield f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"
+    yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
+    if details:
+        yield "  event log:"
+        yield from (f"    {line}" for line in event_log_lines(failure.shortest_run))
+    if failure.ovs_bug:
+        yield f"  OVS bug: {failure.ovs_bug}"
+
+
+def find_worst_failure(rehearsal: Rehearsal) -> FailureGroup | None:
+    """Return the most frequent of the failures that did the worst damage."""
+
+    def rank(failure: FailureGroup) -> tuple[bool, Damage]:
+        return failure.verdict is not Verdict.UNSAFE, rate_damage(failure.shortest_run.reasons[0])
+
+    return min(rehearsal.tally.failures, key=rank, default=None)
+
+
+def _evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        yield from _failure_lines(failure, details=False)
+        if hidden := len(rehearsal.tally.failures) - 1:
+            yield f"more: use -v to show {format_count(hidden, 'more failure')}"
+        yield ""
+
+
+def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
+    """Return the lines below the verdict: the cause of a failure, or else the coverage, limits and warnings."""
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        return [f"cause: {describe_cause(failure.shortest_run)}"]
+    if not rehearsal.tally.runs:
+        return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
+    coverage = Remark("coverage", "every fault type was tried at every step that changes the cluster")
+    if gaps := describe_gaps(rehearsal):
+        coverage = Remark("sample", gaps, "not every fault type was tried at every step")
+    return format_remarks([coverage, *_list_limits(rehearsal), *_list_warnings(rehearsal)])
+
+
+def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
+    stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
+    yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
+    if rehearsal.case.wanted.accept_stall:
+        yield Remark("limits", "--accept-stall waives quorum loss and write stalls", "--accept-stall")
+
+
+def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
+    tally, exposure = rehearsal.tally, rehearsal.exposure
+    yield from list_disruptions(rehearsal.fault_free_stall, tally.skipped_handovers)
+    if exposure is not None and exposure.steps:
+        duration = "after the change" if exposure.is_permanent else f"for {exposure.seconds:.0f} s"
+        yield Remark("warning", f"no fault tolerance {duration}")
+    if tally.passed_with_quorum_loss:
+        runs = format_count(tally.passed_with_quorum_loss, "run")
+        yield Remark("warning", _describe_quorum_losses(tally), f"quorum loss in {runs}")
+    if tally.exempt_runs:
+        runs = format_count(tally.exempt_runs, "exempt run")
+        yield Remark("warning", f"the fault alone broke the cluster in {runs}", runs)
+
+
+def _describe_quorum_losses(tally: RehearsalTally) -> str:
+    return f"the fault caused quorum loss in {tally.passed_with_quorum_loss} of the runs that passed"
+
+
+def _suggest_next_command(rehearsal: Rehearsal) -> str:
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        return f"next: {replay_command(failure.shortest_run.case, rehearsal.options)}"
+    if rehearsal.again.differing or not describe_gaps(rehearsal):
+        return "next: use -v for details, or --report DIR for an HTML report"
+    if len(line := f"next: {_command_for_first_round(rehearsal)}") <= WIDTH:
+        return line
+    runs = "without --runs" if rehearsal.pairs else f"with --runs {_count_first_round(rehearsal)}"
+    return f"next: rerun {runs}, and without --time-budget or --faults"
+
+
+def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
     """Yield the worst metrics, each with the faults that caused it, then the rehearsed plan and the environment."""
     tally, determinism = rehearsal.tally, rehearsal.again
     for name, worst in tally.worst.items():
@@ -202,8 +278,6 @@ def _metric_lines(rehearsal: Rehearsal, *, details: bool) -> Iterator[str]:
     yield f"on: {rehearsal.where}"
     if rehearsal.stopped:
         yield f"partial: {rehearsal.stopped}"
-    if not details:
-        return
     yield (
         f"took: {rehearsal.seconds:.0f} s, "
         f"{tally.runs / rehearsal.seconds if rehearsal.seconds else 0:.1f} runs per second"
@@ -319,7 +393,7 @@ def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
     return ", ".join([*parts, f"{more} more {'pair' if pairs else 'fault type'}{'s' * (more > 1)}"] if more else parts)
 
 
-def verdict_line(rehearsal: Rehearsal) -> str:
+def short_verdict_line(rehearsal: Rehearsal) -> str:
     head = "verdict: interrupted:" if is_interrupted(rehearsal.stopped) else "verdict:"
     tally = rehearsal.tally
     if rehearsal.again.differing:
@@ -337,11 +411,17 @@ def verdict_line(rehearsal: Rehearsal) -> str:
         tried = f"first round complete ({tried})"
     if describe_gaps(rehearsal) and not tally.failed_runs:
         tried = f"incomplete: {tried}"
-    parts = [f"{head} {tried}, {tally.failed_runs or 'none'} failed"]
+    return f"{head} {tried}, {tally.failed_runs or 'none'} failed"
+
+
+def verdict_line(rehearsal: Rehearsal) -> str:
+    tally, parts = rehearsal.tally, [short_verdict_line(rehearsal)]
+    if rehearsal.again.differing:
+        return parts[0]
     if tally.exempt_runs:
         parts.append(f"{tally.exempt_runs} exempt, because the fault also breaks a cluster without the procedure")
     if tally.passed_with_quorum_loss:
-        parts.append(f"the fault caused quorum loss in {format_count(tally.passed_with_quorum_loss, 'other run')}")
+        parts.append(_describe_quorum_losses(tally))
     return "; ".join(parts)
 
 

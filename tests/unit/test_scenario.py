@@ -37,6 +37,14 @@ def test_scenario_run_checks_custom_invariants() -> None:
         scenario.assert_end(outcome)
 
 
+def test_summary_calls_built_in_plan_with_own_steps_custom() -> None:
+    log = RunLog()
+    with closing(executors.create("sim", ClusterSpec())) as lab, collect(log):
+        plan = guarded.remove(lab.view(), OLD_NODE)
+        scenario.swap(lab, replace(plan, steps=(*plan.steps, steps.Sleep(1))))
+    assert [run.procedure for run in log.runs] == ["custom remove"]
+
+
 def test_final_assertion_logs_but_allows_quorum_loss_of_documented_procedure() -> None:
     log = RunLog()
     with closing(executors.create("sim", ClusterSpec())) as lab, collect(log):

@@ -84,6 +84,8 @@ class FailureMode:
     """
     ovs_bug: str = ""
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
+    affected_releases: tuple[str, ...] = ()
+    """The Kube-OVN releases of the failed runs, if ``release`` is set or if no run passed on them."""
 
     @property
     def is_confirmed(self) -> bool:
@@ -203,6 +205,8 @@ class GateResult:
     """The procedure's own steps that any of those runs skipped."""
     stub_advice: str = ""
     """The suggestion to stub the programs that the lab could not run, if any."""
+    command_step_count: int = 0
+    """The number of ``RunCommand`` steps in the plan. A lab does not execute their programs."""
 
     @property
     def is_sample(self) -> bool:
@@ -347,14 +351,14 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
     for stage, shape, summary in runs:
         if is_failed_run(summary, shape):
             grouped.setdefault(failure_key(summary), []).append((stage, shape, summary))
+    passed_releases = {shape.versions.kube_ovn for _, shape, summary in runs if not is_failed_run(summary, shape)}
     failures = []
     for group in grouped.values():
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes, release = {variant for _, variant, _ in group}, shape.versions.kube_ovn
-        is_release_specific = release in INTEGRITY_CHECK_RELEASES and all(
-            variant.versions.kube_ovn == release for variant in shapes
-        )
+        releases = tuple(sorted({variant.versions.kube_ovn for variant in shapes}))
+        is_release_specific = release in INTEGRITY_CHECK_RELEASES and len(releases) == 1
         failures.append(
             FailureMode(
                 shortest.verdict,
@@ -365,6 +369,7 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
                 shape,
                 shortest,
                 release=release * is_release_specific,
+                affected_releases=releases if is_release_specific or passed_releases.isdisjoint(releases) else (),
             )
         )
     return sorted(

@@ -85,6 +85,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
 from harness.operations.settings import state_directory
+from harness.procedures._own_steps import list_commands
 from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.rehearsal.dask_workers import connect_workers
@@ -400,10 +401,14 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
             if stop.signal_received:
                 break
     _write_reports(results, [], options)
-    write(
-        _format_results(results, [], options.form, details=options.details), options.path, folds=options.form == "text"
-    )
+    _print_results(results, options)
     context.exit(ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)])
+
+
+def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
+    # A short pass already has a fixed width.
+    folds = options.form == "text" and (options.details or overall_verdict(results) != PASSED)
+    write(_format_results(results, [], options.form, details=options.details), options.path, folds=folds)
 
 
 def _build_settings(options: GateOptions) -> GateSettings:
@@ -503,6 +508,7 @@ class _GateInput:
         """Run the gate on this argument. Raises :class:`BadInput` if it can be neither run nor parsed."""
         if self.rejected is not None:
             return [self.rejected]
+        print_message(_format_start_line([self.program] if self.program else self.subjects, settings))
         if self.program is not None:
             try:
                 program_run = _run_gate(self.program, settings, baseline)
@@ -821,10 +827,14 @@ def _score_mutants(
 def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | None = None) -> GateResult:
     baseline = against.select_baseline(subject) if against is not None else None
     last_report = started = time.monotonic()
+    has_failed = False
     with status_line(f"gating {subject.label}") as show:
 
         def report_progress(stage: str, runs: int, failed: int) -> None:
-            nonlocal last_report
+            nonlocal last_report, has_failed
+            if failed and not has_failed:
+                has_failed = True
+                print_message(f"first failure: run {runs} (stage: {stage})")
             now = time.monotonic()
             message = f"{subject.label}: {stage}: {runs} run{'s' * (runs != 1)}, {now - started:.0f} s, {failed} failed"
             if show is not None:
@@ -834,13 +844,26 @@ def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | No
                 print_message(message)
 
         if subject.is_plan:
-            return judge.gate_plan(subject, settings, report_progress, baseline)
+            result = judge.gate_plan(subject, settings, report_progress, baseline)
+            plan, _ = result.subject.plan(result.variants[0])
+            return replace(result, command_step_count=len(list_commands(plan)))
         from harness.addons.gate import script_stages as plays
 
         if subject.verb == PlanVerb.RECOVER:
             subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
         run = plays.gate_program if subject.procedure == ProcedureName.SCRIPT else plays.gate_runbook
         return run(subject, settings, report_progress, print_message, baseline)
+
+
+def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> str:
+    limits = []
+    if settings.runs:
+        limits.append(count_noun(settings.runs, "run"))
+    if settings.budget is not None:
+        limits.append(f"{settings.budget:g} s")
+    labels = ", ".join(subject.label for subject in subjects)
+    each = " for each" if len(subjects) > 1 else ""
+    return f"gating {labels}: the budget is {' or '.join(limits) or 'unlimited'}{each}"
 
 
 def _to_recovery_script(subject: Subject) -> Subject:

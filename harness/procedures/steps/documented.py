@@ -21,6 +21,8 @@ from harness.procedures.steps.command_lines import placeholder, run_via_plugin
 from harness.procedures.steps.projection import with_central_pods, with_label, with_scheduled_pods, with_workload
 from harness.util.quoting import format_assignment, word
 
+_CENTRAL_LABEL_KEYS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+
 
 @dataclass(frozen=True)
 class ListPods(Step):
@@ -159,6 +161,12 @@ class CheckStatus(_StatusStep):
         return f"{self.database} has no leader" if view.leader(self.database) is None else None
 
 
+def _format_label_title(step: Label | Unlabel) -> str:
+    """Return the step's title, and add the label's key unless ovn-central usually selects its nodes by that key."""
+    title = step.heading.format(step)
+    return title if step.key in _CENTRAL_LABEL_KEYS else f"{title} ({step.key})"
+
+
 @dataclass(frozen=True)
 class Label(Step):
     """Set the ovn-central label with ``kubectl label node``."""
@@ -171,6 +179,10 @@ class Label(Step):
     reads = ("files {0.node}", "paused")
     writes = ("label {0.node}",)
     changed = "NEWCOMER-LATE"
+
+    @property
+    def title(self) -> str:
+        return _format_label_title(self)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}",)
@@ -213,6 +225,10 @@ class Unlabel(Step):
     reads = ("paused",)
     writes = ("label {0.node}",)
     changed = "LEAVER-EARLY"
+
+    @property
+    def title(self) -> str:
+        return _format_label_title(self)
 
     def undo(self, view: ClusterView) -> str:
         return Label(self.node, self.key, view.label[1]).commands(view)[0]

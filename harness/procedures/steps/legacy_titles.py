@@ -22,6 +22,7 @@ LEGACY_HEADINGS = {
     "FoundCluster": "found {0.database} anew from the copy on {0.node}",
     "KeepPodForLast": "keep {0.node}'s pod for last",
     "KickSilent": "kick who is silent from {0.database}",
+    "Label": "label {0.node}",
     "Leave": "{0.address} leaves {0.database}",
     "MakeRoom": "scale {0.workload} to {0.replicas}, which rolls a pod",
     "RemoveChassis": "take {0.node}'s chassis out of sb",
@@ -32,6 +33,7 @@ LEGACY_HEADINGS = {
     "SetEnv": "{0.variable} of {0.workload}",
     "SetMinReadySeconds": "minReadySeconds {0.seconds}",
     "SetOldAside": "set {0.database}'s files on {0.node} aside",
+    "Unlabel": "unlabel {0.node}",
     "UseConverted": "put the converted {0.database} in place on {0.node}",
 }
 """The previous :attr:`Step.heading` of each step class whose title has changed."""

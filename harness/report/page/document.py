@@ -118,6 +118,8 @@ class Page:
     texts: tuple[tuple[str, str], ...] = ()
     backend: str = ""
     sections: tuple[PageSection, ...] = ()
+    conclusion: tuple[str, ...] = ()
+    """The lines below ``summary``, with the cause of a failure or the limits of a pass."""
 
     @property
     def lab_label(self) -> str:

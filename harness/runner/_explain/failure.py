@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import takewhile
+from math import inf
 
 from harness.cluster import Database
 from harness.cluster._explanation import Explanation, format_clock
@@ -84,10 +86,13 @@ class FailureExplainer:
     def _explain_worst(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
         """Explain the worst damage. ``violations`` must be in chronological order."""
         first = violations[0]
-        loss = next((found for found in violations if rate_damage(str(found)) is Damage.QUORUM), None)
         if rate_damage(str(first)) is Damage.DATA:
             return self._explain_violation(first)
-        explanation = self._explain_violation(loss or first)
+        # A quorum loss that follows the loss of data cannot explain it.
+        preceding = list(takewhile(lambda found: rate_damage(str(found)) is not Damage.DATA, violations))
+        lost_at = min((found.at or 0.0 for found in violations[len(preceding) :]), default=inf)
+        loss = next((found for found in preceding if rate_damage(str(found)) is Damage.QUORUM), None)
+        explanation = self._explain_violation(loss or first, until=lost_at)
         if loss is not None and loss is not first:
             earlier = first.at or 0.0, f"{first.text.removeprefix('operator: ')} ({first.invariant})"
             explanation = replace(explanation, events=select_events([earlier, *explanation.events]))
@@ -97,14 +102,16 @@ class FailureExplainer:
             explanation = replace(explanation, problem=f"{lost}; before that, {explanation.problem}")
         return explanation
 
-    def _explain_violation(self, violation: Violation) -> Explanation:
+    def _explain_violation(self, violation: Violation, until: float = inf) -> Explanation:
+        """Explain ``violation``, or the resulting quorum loss if that started by the time ``until``."""
         at = violation.at or 0.0
         if violation.invariant in (QuorumMargin.id, WorstMargin.id):
             for sample in self._samples:
                 is_same = sample.database is violation.database and at <= sample.at <= at + PREDICTION_SECONDS
-                if is_same and sample.margin < 0:
+                if is_same and sample.margin < 0 and sample.at <= until:
                     # A later outage may be due to a fault, so prefer it only in a run without one.
-                    return self._explain_quorum_loss(sample if self.list_faults() else self._find_lasting_loss(sample))
+                    lasting = self._find_lasting_loss(sample)
+                    return self._explain_quorum_loss(sample if self.list_faults() or lasting.at > until else lasting)
         change = next((change for change in self._trace.changes if violation in change.violations), None)
         remedy = remedies.BY_PROPERTY.get(violation.invariant)
         if change is None:

@@ -32,7 +32,7 @@ def test_translation_has_same_commands():
 @pytest.mark.slow
 @pytest.mark.parametrize("page", [ENGLISH, CHINESE], ids=["en", "zh"])
 def test_manual_removal_passes_gate_as_written(page):
-    result = ovnswap("gate", str(page), "--runs", str(RUNS), "--time-budget", "all", "--replays", "0")
+    result = ovnswap("gate", str(page), "--runs", str(RUNS), "--time-budget", "all", "--replays", "0", "-v")
     assert result.exit_code == ExitCode.OK, result.output
     assert format_execution_method(INTERPRETED) in result.stdout
 

@@ -54,21 +54,29 @@ def write(folder: Path, name: str, text: str) -> str:
 
 def test_gate_uses_interpreter_if_sandbox_is_unavailable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sandbox, "unavailable_reason", lambda: "bubblewrap is not installed")
-    interpreted = ovnswap("gate", write(tmp_path, "loop.sh", DELETE_LOOP_SCRIPT.format("")), *QUICK_GATE_OPTIONS)
+    interpreted = ovnswap("gate", write(tmp_path, "loop.sh", DELETE_LOOP_SCRIPT.format("")), *QUICK_GATE_OPTIONS, "-v")
     assert (interpreted.exit_code, INTERPRETED in interpreted.stdout) == (1, True), interpreted.output
     path = write(tmp_path, "restart.sh", f"{KUBECTL} describe deploy/ovn-central\n{RESTART_SCRIPT}")
-    result = ovnswap("gate", path, *QUICK_GATE_OPTIONS)
+    result = ovnswap("gate", path, *QUICK_GATE_OPTIONS, "-v")
     assert (result.exit_code, INTERPRETED in result.stdout) == (0, True), result.output
     tasks = "".join(f"    - command: {line}\n" for line in RESTART_SCRIPT.splitlines())
-    result = ovnswap("gate", write(tmp_path, "site.yml", f"- hosts: localhost\n  tasks:\n{tasks}"), *QUICK_GATE_OPTIONS)
+    result = ovnswap(
+        "gate", write(tmp_path, "site.yml", f"- hosts: localhost\n  tasks:\n{tasks}"), *QUICK_GATE_OPTIONS, "-v"
+    )
     assert (result.exit_code, INTERPRETED in result.stdout) == (0, True), result.output
     result = ovnswap(
-        "gate", write(tmp_path, "asks.sh", f'read a\n[ "$a" = yes ] || exit 1\n{RESTART_SCRIPT}'), *QUICK_GATE_OPTIONS
+        "gate",
+        write(tmp_path, "asks.sh", f'read a\n[ "$a" = yes ] || exit 1\n{RESTART_SCRIPT}'),
+        *QUICK_GATE_OPTIONS,
+        "-v",
     )
     assert result.exit_code == 0, result.output
     assert re.search(rf"{INTERPRETED}.*\bline 2\b", result.stdout), result.output
     refused = ovnswap(
-        "gate", write(tmp_path, "hidden.sh", f"fence a 2>/dev/null || true\n{RESTART_SCRIPT}"), *QUICK_GATE_OPTIONS
+        "gate",
+        write(tmp_path, "hidden.sh", f"fence a 2>/dev/null || true\n{RESTART_SCRIPT}"),
+        *QUICK_GATE_OPTIONS,
+        "-v",
     )
     assert (refused.exit_code, sandbox.INSTALL_COMMAND in error_message(refused)) == (2, True)
 
@@ -265,7 +273,7 @@ def test_unsupported_command_affects_verdict_only_if_script_could_depend_on_it(
     tmp_path: Path, line: str, verdict: str
 ) -> None:
     path = write(tmp_path, "restart.sh", RESTART_TEMPLATE.replace("LINE", line))
-    result = ovnswap("gate", path, *QUICK_GATE_OPTIONS[2:], "--runs", "2", "--report", str(tmp_path / "out"))
+    result = ovnswap("gate", path, *QUICK_GATE_OPTIONS[2:], "--runs", "2", "--report", str(tmp_path / "out"), "-v")
     (subject_result,) = json.loads((tmp_path / "out" / "gate.json").read_text())["subjects"]
     assert subject_result["verdict"] == verdict, result.output
     assert result.exit_code == {"passed": 0, "failed": 1, "nothing": 7}[verdict]

@@ -35,7 +35,7 @@ def test_rehearse_reports_incomplete_coverage_if_budget_runs_out(
     calls = itertools.count()
     monkeypatch.setattr(StopFlag, "__call__", lambda _self: next(calls) > 3)
     budget = ("--jobs", "1", "--time-budget", "1h", "--report", str(tmp_path))
-    result = ovnswap("rehearse", *REMOVE, *budget, *options)
+    result = ovnswap("rehearse", *REMOVE, *budget, *options, "-v")
     assert result.exit_code == code, result.output
     first, second = result.stdout.splitlines()[:2]
     assert first.startswith("verdict: incomplete: ")
@@ -48,7 +48,7 @@ def test_rehearse_reports_incomplete_coverage_if_budget_runs_out(
 
 @pytest.mark.parametrize(("options", "code"), AT_LEAST)
 def test_gate_is_inconclusive_only_if_required_coverage_is_missed(options: tuple[str, ...], code: int) -> None:
-    result = ovnswap(*GATE, *options)
+    result = ovnswap(*GATE, *options, "-v")
     assert result.exit_code == code, result.output
     first = result.stdout.splitlines()[0]
     assert first.startswith(f"verdict: {'inconclusive' if code else 'passed'}: guarded:remove: ")

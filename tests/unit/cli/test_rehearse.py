@@ -169,6 +169,7 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
         "-m",
         "harness.cli",
         *REMOVE,
+        "-v",
         "--jobs",
         "2",
         "--report",

@@ -15,7 +15,16 @@ from harness.errors import BadInput
 from harness.operations import connection, history
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
-from harness.procedures.steps import AwaitPodOn, ConfirmAddresses, RolloutStatus, SetAside, SetEnv, from_dict
+from harness.procedures.steps import (
+    AwaitPodOn,
+    ConfirmAddresses,
+    Label,
+    RolloutStatus,
+    SetAside,
+    SetEnv,
+    Unlabel,
+    from_dict,
+)
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.legacy_titles import LEGACY_HEADINGS, find_step_number, format_legacy_title
 from tests.support.paths import RELEASED_DIR
@@ -80,3 +89,9 @@ def test_stored_record_identifies_step_that_timed_out(
     change = history.unfinished_change(SimpleNamespace(files=lambda _node: None), healthy(3, 1).view())
     assert change is not None
     assert change.goes_on is can_resume
+
+
+@pytest.mark.parametrize(("key", "suffix"), [("kube-ovn/role", ""), ("example.org/muted", " (example.org/muted)")])
+def test_label_title_has_only_unusual_key_and_keeps_legacy_title(key: str, suffix: str) -> None:
+    for step, title in ((Label("a", key, "yes"), "label a"), (Unlabel("a", key), "unlabel a")):
+        assert (step.title, format_legacy_title(step)) == (title + suffix, title)

@@ -88,7 +88,7 @@ def test_verdict_counts_exempt_runs_and_metrics_leave_them_out(monkeypatch: pyte
     data = json.loads(ovnswap(*ONE_CRASH, "-o", "json").stdout)
     assert (data["exemptRuns"], data["passedWithQuorumLoss"]) == (7, 5)
     assert {metric["seconds"] for metric in data["worst"].values()} == {12.0}
-    assert {7, 5} <= set(numbers_in(labeled(ovnswap(*ONE_CRASH).stdout, "verdict")[0]))
+    assert {7, 5} <= set(numbers_in(labeled(ovnswap(*ONE_CRASH, "-v").stdout, "verdict")[0]))
 
 
 def test_metrics_include_failed_runs() -> None:

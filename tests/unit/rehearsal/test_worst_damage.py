@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from harness.addons.gate.subject import request_for_plan
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.invariants import Violation
 from harness.procedures import documented, steps
 from harness.procedures.request import PlanRequest
@@ -18,6 +18,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import RunFindings, Verdict, give_verdict
 from harness.runner._explain import remedies
+from harness.runner._explain.failure import FailureExplainer
 
 EARLY_KICK, NO_QUORUM, LOST_ROWS, OLD_LIST = (
     str(Violation(invariant, "", at=at)) for invariant, at in (("P4", 1.0), ("P2", 2.0), ("S17", None), ("P9", None))
@@ -69,3 +70,15 @@ def test_guarded_removal_completes_after_failed_call() -> None:
     request = PlanRequest("guarded", "remove", ClusterSpec().node_names()[2])
     summary = single_run.run(Case(request, hits=(PlannedFault.parse("5:before:failed-call"),)))
     assert summary.verdict is Verdict.DONE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("lost_at", "is_lasting"), [(100.0, False), (9000.0, True)])
+def test_explanation_of_lost_data_cites_only_earlier_outage(lost_at, is_lasting, monkeypatch) -> None:
+    """The run has a short outage in its first minute, and a lasting outage several minutes later."""
+    explain, lost = FailureExplainer.explain, Violation("S5", "an entry is lost", at=lost_at)
+    monkeypatch.setattr(FailureExplainer, "explain", lambda self, found, end: explain(self, [*found, lost], end))
+    spec = ClusterSpec(spares=1, versions=replace(TODAY, kube_ovn="v1.15.9"))
+    summary = single_run.run(Case(PlanRequest("documented", "remove", spec.node_names()[2]), spec, pace=3))
+    outage = summary.explanation.problem.partition("before that")[2]
+    assert ("still had none" in outage, "lost quorum at 0:" in outage) == (is_lasting, not is_lasting)

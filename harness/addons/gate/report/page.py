@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from harness.addons.gate.report._exposure import format_exposures
+from harness.addons.gate.report._verdict import describe_outcome
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
+    conclusion_lines,
     format_approval,
     format_exemptions,
     format_frequency,
@@ -17,10 +19,11 @@ from harness.addons.gate.report.text import (
     format_stall,
     format_switch_metrics,
     format_verdict,
+    list_verdict_limits,
     max_over_clusters,
     overall_verdict,
     replay_result,
-    summarize_verdict,
+    suggest_next_command,
 )
 from harness.addons.gate.result import PASSED, FailureMode, GateResult, StageResult
 from harness.addons.runbooks.lint import ERROR, NOTE, WARNING
@@ -53,6 +56,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
         if result.incomplete_reason:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
         notes += [f"{label}{line.strip()}" for line in format_long_stall(result)]
+        notes += [f"{label}{clean(limit)}" for limit in (*result.regressions, *list_verdict_limits(result))]
         notes += [f"{label}{line}" for line in format_exemptions(result)]
         notes += [f"{label}{line.strip()}" for line in format_approval(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
@@ -75,7 +79,8 @@ def gate_page(results: Sequence[GateResult]) -> Page:
     return Page(
         title="gate: " + ", ".join(result.subject.label for result in results),
         verdict=_format_banner(results),
-        summary="; ".join((f"{f.subject.label}: " if several else "") + summarize_verdict(f) for f in results),
+        summary="; ".join((f"{f.subject.label}: " if several else "") + describe_outcome(f) for f in results),
+        conclusion=tuple(_conclude(results)),
         facts=tuple(_summary_fields(results)),
         replay=tuple(line for line in lines if line),
         tables=tuple(table for table in tables if table.rows),
@@ -83,6 +88,15 @@ def gate_page(results: Sequence[GateResult]) -> Page:
         notes=tuple(notes),
         backend="sim" if any(stage.total_runs for result in results for stage in result.stages) else "",
     )
+
+
+def _conclude(results: Sequence[GateResult]) -> Iterator[str]:
+    for result in results:
+        lines = conclusion_lines(result)
+        if result.errors and not result.failures:  # A failed run has a replay command instead.
+            lines.append(suggest_next_command(result))
+        label = f"{result.subject.label}: " if len(results) > 1 else ""
+        yield from (label + line for line in lines)
 
 
 def _format_banner(results: Sequence[GateResult]) -> str:
@@ -150,7 +164,8 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
             return
         yield "plan digest", result.digest
         yield "clusters tested", f"{result.tested_variant_count} of {len(result.variants)}"
-        yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
+        if result.verdict == PASSED or result.failures:
+            yield "runs that passed", f"{result.metrics.pass_percent:.1f} %"
         total, *counts = _count_runs(result.stages)
         outcomes = (f"{count} {name}" for name, count in zip(_OUTCOMES, counts, strict=True) if count)
         yield "runs", f"{total} ({', '.join(outcomes)})"

@@ -15,7 +15,9 @@ from harness.addons.gate._untested_releases import describe_tested_releases, fin
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
+from harness.addons.gate.report._verdict import describe_failed_releases, describe_outcome, list_pass_remarks
 from harness.addons.gate.result import (
+    FAILED,
     FAULT_FREE_STAGES,
     INCONCLUSIVE,
     MAX_DETAILED_FAILURES,
@@ -26,8 +28,8 @@ from harness.addons.gate.result import (
 )
 from harness.addons.lab._stubs import describe_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
-from harness.addons.runbooks.lint import NO_TIMEOUT, LintFinding
-from harness.addons.runbooks.lint.rules import NO_BACKUP, NOT_REACHED
+from harness.addons.runbooks.lint import LintFinding
+from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster._switch_restarts import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
@@ -35,6 +37,7 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.single_run import Verdict
+from harness.report._brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun
@@ -42,16 +45,82 @@ from harness.util.quoting import clean
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
+_MAX_BRIEF_FINDINGS = 3
 
 
 def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -> list[str]:
     """Return the lines of the text report: the verdict, suggested next command and failures of each procedure.
 
-    If ``details`` is true, also include the event logs and the statistics of each group of test cases (stage).
+    If ``details`` is false, explain only the worst failure, and end with the verdict, its cause and the next command.
     """
-    lines = [line for result in results for line in [*_format_subject(result, details=details), ""]]
-    more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
-    return [*lines[:-1], *more]
+    if details:
+        reports = map(_format_subject, results)
+    else:  # The end of the output is read first, so a later pass must not hide a failure.
+        reports = map(_format_briefly, sorted(results, key=lambda result: result.verdict != PASSED))
+    return [line for report in reports for line in [*report, ""]][:-1]
+
+
+def _format_briefly(result: GateResult) -> Iterator[str]:
+    label, outcome = result.subject.label, describe_outcome(result)
+    if result.verdict == PASSED:
+        available = WIDTH - len(f"verdict: passed: : {outcome}")
+        if len(label) > available:
+            label = f"...{label[3 - available :]}"
+    elif evidence := list(_evidence_lines(result)):
+        yield from (*evidence, "")
+    yield f"verdict: {format_verdict(result.verdict)}: {label}: {outcome}"
+    yield from conclusion_lines(result)
+    yield suggest_next_command(result)
+
+
+def _evidence_lines(result: GateResult) -> Iterator[str]:
+    """Yield the worst failed run and the first lint errors of a result that did not pass."""
+    for failure in result.failures[:1]:
+        yield from _failure_lines(result, failure, details=False)
+    yield from _long_stall_lines(result)
+    errors = list(dict.fromkeys([*result.root_cause_findings, *result.errors]))
+    unreached = [finding for finding in result.findings if finding.rule == NOT_REACHED and finding not in errors]
+    findings = [*errors, *unreached]
+    yield from (_finding_line(result, finding, details=False) for finding in findings[:_MAX_BRIEF_FINDINGS])
+    if hidden := len(result.failures[1:]) + len(findings[_MAX_BRIEF_FINDINGS:]):
+        yield f"more: use -v to show {count_noun(hidden, 'more problem')}"
+    yield from _unsupported_lines(result)
+    yield from (f"worse: {clean(regression)}" for regression in result.regressions)
+    if result.baseline_metrics is not None:
+        yield from format_step_changes(result)
+    if result.not_run_reason:
+        yield format_not_run(result)
+
+
+def conclusion_lines(result: GateResult) -> list[str]:
+    """Return the lines below the verdict: the cause of a failure, or the remarks on a pass."""
+    if result.verdict == FAILED:
+        return [f"cause: {clean(_describe_main_cause(result))}"]
+    return format_remarks(list_pass_remarks(result)) if result.verdict == PASSED else []
+
+
+def _describe_main_cause(result: GateResult) -> str:
+    if result.failures and not result.root_cause_findings:
+        failure = result.failures[0]
+        if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
+            return f"{format_location(result, failure.line, failure.file)}: {_describe_reason(failure)}"
+        return describe_cause(failure.shortest_run)
+    if errors := result.root_cause_findings or result.errors:
+        return f"{_locate_finding(result, errors[0])}: {errors[0].rule}: {errors[0].seen}"
+    return result.reasons[0]
+
+
+def suggest_next_command(result: GateResult) -> str:
+    if result.failures:
+        return f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
+    if result.verdict == PASSED:
+        if result.coverage_level == LESS:
+            return "next: for every fault at every step, use --at-least first-round --time-budget 15m; -v for details"
+    elif commands := [*_next_command_lines(result), *_advise_on_unsupported(result)]:
+        return commands[0]
+    elif result.errors:
+        return f"next: ovnswap explain {result.errors[0].rule}"
+    return "next: use -v for details, or --report DIR for an HTML report"
 
 
 def _next_command_lines(result: GateResult) -> Iterator[str]:
@@ -69,27 +138,24 @@ def _next_command_lines(result: GateResult) -> Iterator[str]:
         yield "next: create the plan without --accept-stall, or add that option to this command to accept the outage"
 
 
-def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
+def _format_subject(result: GateResult) -> Iterator[str]:
     yield verdict_line(result)
     yield from _next_command_lines(result)
     yield ""
-    yield from (_finding_line(result, cause, details=details) for cause in result.root_cause_findings)
+    yield from (_finding_line(result, cause, details=True) for cause in result.root_cause_findings)
     for failure in result.failures[:MAX_SHOWN_FAILURES]:
-        yield from _failure_lines(result, failure, details=details)
+        yield from _failure_lines(result, failure, details=True)
     if len(result.failures) > MAX_SHOWN_FAILURES:
         yield (
             f"{count_noun(len(result.failures) - MAX_SHOWN_FAILURES, 'more failure mode')} not shown. "
             "Use -o json to list all of them"
         )
-    if result.long_stall_case is not None:
-        yield f"{format_location(result, 0)}: write stall (L2)"
-        yield from (f"  {line}" for line in format_long_stall(result))
+    yield from _long_stall_lines(result)
     for finding in result.findings:
-        if finding not in result.root_cause_findings and (
-            details or finding in result.errors or finding.rule in (NO_BACKUP, NO_TIMEOUT, NOT_REACHED)
-        ):
-            yield _finding_line(result, finding, details=details)
+        if finding not in result.root_cause_findings:
+            yield _finding_line(result, finding, details=True)
     yield from _unsupported_lines(result)
+    yield from _advise_on_unsupported(result)
     if result.runs:
         yield f"metrics: {format_metrics_line(result.metrics)}"
     yield from (f"{label}: {text}" for label, text in format_exposures(result.exposures))
@@ -111,8 +177,6 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
     yield f"tested: {tested}{stop_reason}"
     if result.verdict == PASSED:
         yield f"releases: {describe_tested_releases(result.tested_releases)}"
-    if not details:
-        return
     is_plan = result.subject.runs_export or not result.way
     yield f"plan: {result.digest}" if is_plan else "the file was run without conversion to a plan"
     yield from (
@@ -131,10 +195,19 @@ def _format_subject(result: GateResult, *, details: bool) -> Iterator[str]:
 def _unsupported_lines(result: GateResult) -> Iterator[str]:
     for refused in result.refused:
         yield f"{format_location(result, refused.line, refused.file)}: not supported by the lab: {clean(refused.what)}"
+
+
+def _advise_on_unsupported(result: GateResult) -> Iterator[str]:
     if result.refused and result.stub_advice:
         yield f"next: {result.stub_advice}"
     elif result.refused and result.verdict == INCONCLUSIVE:
         yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
+
+
+def _long_stall_lines(result: GateResult) -> Iterator[str]:
+    if result.long_stall_case is not None:
+        yield f"{format_location(result, 0)}: write stall (L2)"
+        yield from (f"  {line}" for line in format_long_stall(result))
 
 
 def format_long_stall(result: GateResult) -> list[str]:
@@ -166,6 +239,8 @@ def format_approval(result: GateResult) -> list[str]:
 def list_verdict_limits(result: GateResult) -> list[str]:
     """Return the stubs, waiver, handovers and approval on which the verdict relies, and the releases that it omits."""
     limits = [describe_stubs(result.subject.stubs)] if result.subject.stubs else []
+    if result.command_step_count:
+        limits.append(describe_command_steps(result.command_step_count))
     if result.waived_steps and not result.has_unaccepted_waiver:
         limits.append(result.waiver_description)
     if result.handover_runs:
@@ -210,12 +285,14 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
     yield from islice(format_real_replay(failure), None if details else 1)
 
 
+def _locate_finding(result: GateResult, finding: LintFinding) -> str:
+    return f"{finding.file}:{finding.line}" if result.subject.file else f"step {finding.line}"
+
+
 def _finding_line(result: GateResult, finding: LintFinding, *, details: bool) -> str:
-    location = f"{finding.file}:{finding.line}" if result.subject.file else f"step {finding.line}"
-    advice = f" ({clean(finding.why)}) -> {clean(finding.fix)}" if details else ""
-    if result.subject.function is not None and not details:  # The lint of a file has its own `next:` line.
-        advice = f" -> {clean(finding.fix)}"
-    return f"{location}: {finding.level}: {finding.rule}: {clean(finding.seen)}{advice}"
+    why = f" ({clean(finding.why)})" if details else ""
+    problem = f"{finding.level}: {finding.rule}: {clean(finding.seen)}"
+    return f"{_locate_finding(result, finding)}: {problem}{why} -> {clean(finding.fix)}"
 
 
 def format_not_run(result: GateResult) -> str:
@@ -253,7 +330,10 @@ def summarize_verdict(result: GateResult) -> str:
     parts += [result.long_stall_description] if result.long_stall_description else []
     parts += [*result.regressions, *([f"lint reported {', '.join(rules)}"] if rules else [])]
     parts += [result.waiver_description] if result.has_unaccepted_waiver else []
-    return "; ".join(map(clean, [*parts, *list_verdict_limits(result)]))
+    if result.verdict == FAILED and not failed:  # Start with the reason for the failure.
+        parts.append(parts.pop(0))
+    parts += [describe_failed_releases(result), *list_verdict_limits(result)]
+    return "; ".join(map(clean, filter(None, parts)))
 
 
 def _describe_coverage(result: GateResult) -> str:
@@ -316,20 +396,24 @@ def format_location(result: GateResult, line: int, file: str = "") -> str:
     )
 
 
-def format_failure_headline(failure: FailureMode) -> str:
-    """Describe a group of failed runs in one line, including how often and where the failure occurs."""
+def _describe_reason(failure: FailureMode) -> str:
     reason = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(failure.shortest_run.reasons[0]))
     explanation = failure.shortest_run.explanation
     if failure.verdict is Verdict.STUCK and explanation is not None and explanation.stopped_step is not None:
         # The first reason is only something that the unfinished plan left behind.
         reason = f"step {explanation.stopped_step.number} ({clean(explanation.stopped_step.title)}) did not finish"
+    return reason
+
+
+def format_failure_headline(failure: FailureMode) -> str:
+    """Describe a group of failed runs in one line, including how often and where the failure occurs."""
     only = (
         f"; seen only on Kube-OVN {failure.release}, but other releases may be affected (test yours with --kube-ovn)"
         if failure.release
         else ""
     )
     ovs_bug = f"; OVS bug: {failure.ovs_bug}" if failure.ovs_bug else ""
-    return f"{failure.verdict.value}: {reason}; {format_frequency(failure)}{only}{ovs_bug}"
+    return f"{failure.verdict.value}: {_describe_reason(failure)}; {format_frequency(failure)}{only}{ovs_bug}"
 
 
 def format_frequency(failure: FailureMode) -> str:

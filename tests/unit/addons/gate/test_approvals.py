@@ -48,7 +48,7 @@ def approve(result: GateResult, digest: str = "", baseline: Subject = OLD) -> Ga
 
 
 def format_reports(result: GateResult) -> list[str]:
-    text, annotations = "\n".join(format_gate_report([result], details=False)), "\n".join(format_annotations([result]))
+    text, annotations = "\n".join(format_gate_report([result])), "\n".join(format_annotations([result]))
     return [text, annotations, format_job_summary([result]), format_junit([result]), render(gate_page([result]))]
 
 
@@ -57,6 +57,7 @@ def test_every_format_offers_digest_and_then_shows_approval(differing: GateResul
     offered = approve(differing)
     assert (offered.verdict, len(offered.approval_digest)) == (FAILED, 16)
     assert all(offered.approval_digest in report for report in format_reports(offered))
+    assert offered.approval_digest in "\n".join(format_gate_report([offered], details=False))
     approved = approve(differing, offered.approval_digest)
     assert approved.verdict == PASSED
     for report in format_reports(approved):

@@ -286,7 +286,7 @@ def test_gate_command_writes_report_and_job_summary(tmp_path: Path) -> None:
 
 def test_gate_passes_procedure_that_is_compared_with_itself() -> None:
     options = ("--members", "3", "--runs", "1", "--jobs", "1", "--ovs", "3.1", "--kubernetes", "1.20", "--replays", "0")
-    result = ovnswap("gate", "guarded:remove", "--against", "guarded:remove", *options, "--kube-ovn", "v1.13.15")
+    result = ovnswap("gate", "guarded:remove", "--against", "guarded:remove", *options, "--kube-ovn", "v1.13.15", "-v")
     assert result.exit_code == 0, result.output
     assert re.search(r"baseline: .*\b100\.0 ?%", result.stdout)
 

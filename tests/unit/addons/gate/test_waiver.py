@@ -82,7 +82,7 @@ def test_plan_with_waiver_passes_only_if_command_line_repeats_it(tmp_path: Path,
     (subject,) = json.loads((reports / "gate.json").read_text())["subjects"]
     assert (subject["waiver"]["accepted"], subject["stories"]) == (False, [])
     assert len(ElementTree.parse(reports / "junit.xml").findall(".//failure")) == 1
-    accepted = ovnswap("gate", path, *QUICK, "--accept-stall")
+    accepted = ovnswap("gate", path, *QUICK, "--accept-stall", "-v")
     assert accepted.exit_code == 0, accepted.output
     verdict = accepted.stdout.splitlines()[0]
     assert "--accept-stall" in verdict

@@ -111,7 +111,7 @@ def test_gate_passes_wrapper_with_workers_and_baseline() -> None:
     options = ("--runs", "8", "--jobs", "2", "--against", "swap.sh", "--strict")
     result = ovnswap("gate", "swap.sh", *STUBS, *options, "--", "cp3", "cp4")
     assert result.exit_code == 0, result.stdout
-    assert "amtool, team-health-check, update-inventory.sh" in result.stdout.splitlines()[0]
+    assert "amtool, team-health-check, update-inventory.sh" in result.stdout.partition("\nlimits: ")[2]
 
 
 @pytest.mark.slow

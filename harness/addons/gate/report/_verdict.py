@@ -1,0 +1,99 @@
+"""Describe a gate's verdict in a few words, and list the remarks that qualify a pass."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.addons.gate._untested_releases import find_untested_branches
+from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
+from harness.addons.runbooks.lint import WARNING
+from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.rehearsal.receipt import LESS
+from harness.report._brief import Remark, list_disruptions, list_omissions
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
+
+
+def describe_outcome(result: GateResult) -> str:
+    """Return the text that follows the verdict and the procedure's name."""
+    if result.verdict == INCONCLUSIVE:
+        return clean(result.inconclusive_reason)
+    runs = count_noun(result.runs - result.exempt_runs, "run")
+    if result.verdict == PASSED:
+        exempt = f" ({result.exempt_runs} exempt not counted)" if result.exempt_runs else ""
+        return f"none of {runs} failed{exempt}"
+    parts = []
+    if failed := sum(failure.count for failure in result.failures):
+        fault_free = sum(stage.failed_runs for stage in result.stages if stage.name in FAULT_FREE_STAGES)
+        condition = " without a fault" if fault_free == failed else ""
+        parts += [f"{failed} of {runs} failed{condition}", describe_failed_releases(result)]
+    if result.long_stall_description:
+        parts.append("writes stop for too long")
+    if result.errors:
+        parts.append(count_noun(len(result.errors), "lint error"))
+    if result.regressions:
+        parts.append("worse than the baseline")
+    if result.has_unaccepted_waiver:
+        parts.append("the file allows quorum loss")
+    return "; ".join(filter(None, parts))
+
+
+def describe_failed_releases(result: GateResult) -> str:
+    """Name the Kube-OVN releases that failed, or return "" unless the failures depend on the release."""
+    if not result.failures or not all(failure.affected_releases for failure in result.failures):
+        return ""
+    failed = {release for failure in result.failures for release in failure.affected_releases}
+    if failed.issuperset(result.tested_releases):
+        return ""
+    return f"seen only on Kube-OVN {', '.join(sorted(failed))} (select your release with --kube-ovn)"
+
+
+def list_pass_remarks(result: GateResult) -> list[Remark]:
+    """Return the coverage of a pass, the conditions on which it relies, and its warnings."""
+    return [*_list_coverage(result), *_list_limits(result), *_list_warnings(result)]
+
+
+def _list_coverage(result: GateResult) -> Iterator[Remark]:
+    label = "sample" if result.is_sample else "coverage"
+    tested, combinations = result.coverage
+    if result.coverage_level != LESS:
+        yield Remark(label, "every selected combination" if result.is_sample else "every fault type at every step")
+    elif combinations:
+        counts = f"{tested:,} of {combinations:,}"
+        yield Remark(label, f"{counts} fault/step combinations", f"{counts} combinations")
+    else:
+        yield Remark(label, "not every fault at every step")
+    if faults := result.selection.faults:
+        yield Remark(label, f"only --faults {','.join(faults)}", count_noun(len(faults), "fault type"))
+    if result.selection.shard.count > 1:
+        yield Remark(label, f"only shard {result.selection.shard}")
+    if untested := find_untested_branches(result.tested_releases):
+        count = count_noun(len(untested), "untested release")
+        yield Remark(label, f"not tested on Kube-OVN {', '.join(untested)}", count)
+
+
+def _list_limits(result: GateResult) -> Iterator[Remark]:
+    stubs = [stub.name for stub in result.subject.stubs]
+    yield from list_omissions(stubs, result.command_step_count, result.skipped_steps)
+    if result.handover_runs and not result.skipped_steps:
+        finished = f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}"
+        yield Remark("limits", finished, count_noun(result.handover_runs, "handover"))
+    if result.waived_steps:
+        yield Remark("limits", result.waiver_description, "--accept-stall")
+    if result.approval:
+        yield Remark("limits", f"approved in {result.approval}", "an approval")
+
+
+def _list_warnings(result: GateResult) -> Iterator[Remark]:
+    stall = max(result.metrics.stall_seconds.values(), default=0.0)
+    yield from list_disruptions(stall, result.metrics.skipped_handovers)
+    rules = [finding.rule for finding in result.findings if finding.level == WARNING or finding.rule == NOT_REACHED]
+    if rules:
+        count = count_noun(len(rules), "lint finding")
+        yield Remark("warning", f"lint reported {', '.join(dict.fromkeys(rules))}", count)
+    if result.refused:
+        yield Remark("warning", count_noun(len(result.refused), "unsupported command"))
+    if result.exempt_runs_without_quorum:
+        yield Remark("warning", f"{count_noun(result.exempt_runs_without_quorum, 'exempt run')} lost quorum")
+    if result.step_changes and not result.approval:
+        yield Remark("warning", "the steps differ from the baseline", "changed steps")

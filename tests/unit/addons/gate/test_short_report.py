@@ -1,0 +1,122 @@
+"""The reports that ``gate`` and ``rehearse`` print without ``-v``."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import combinations
+
+import pytest
+
+from harness.addons.gate._selection import CaseSelection, Shard
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import format_gate_report
+from harness.addons.gate.result import GateMetrics, GateResult, StageResult, group_failures
+from harness.addons.gate.subject import built_in_subjects
+from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
+from harness.addons.runbooks.lint.rules import NO_BACKUP
+from harness.procedures import guarded, steps
+from harness.procedures.request import PlanRequest
+from harness.rehearsal._skipped_handovers import SkippedHandovers
+from harness.rehearsal.case import Case
+from harness.rehearsal.single_run import Verdict
+from harness.report.page import render
+from tests.support.cli import OLD_NODE, ovnswap
+from tests.support.gate import succeed
+from tests.support.messages import labeled
+
+SUBJECT = replace(built_in_subjects("guarded:remove")[0], accept_stall=True)
+METRICS = GateMetrics({"a": 2.0}, {}, {}, 100.0, 0, {"a": 2.0})
+STAGES = tuple(StageResult(name, "", 7, 0, 0, False, 0.0) for name in ("calm", "faults"))
+PASS = GateResult(SUBJECT, "", (), (), (), STAGES, (), (), METRICS, 1.0, "--runs 14", coverage=(7, 1800))
+FINDING = LintFinding(NO_BACKUP, WARNING, "", 3, "no backup", "", "", "take one")
+QUALIFIERS = {
+    "command steps not executed": {"command_step_count": 3},
+    "--accept-stall": {"waived_steps": tuple(range(1, 40))},
+    "approv": {"approval": "gate-approvals.txt:1: " + "a long reason " * 20},
+    "skipped step": {"handover_runs": 2, "skipped_steps": ("Cordon at runbooks/ours.py:12",) * 9},
+    "309 s": {"metrics": replace(METRICS, stall_seconds={"a": 309.0}, skipped_handovers=SkippedHandovers(1))},
+    "lint": {"findings": (FINDING,)},
+    "shard 2/3": {"selection": CaseSelection(("crash", "operator-dies"), Shard.parse("2/3"))},
+    "ours.md": {"subject": replace(SUBJECT, label="runbooks/" * 20 + "ours.md")},
+}
+
+
+def format_briefly(*results: GateResult) -> list[str]:
+    return format_gate_report(results, details=False)
+
+
+def assert_is_short_sample(lines: list[str]) -> None:
+    assert len(lines) <= 6, lines
+    assert max(map(len, lines)) <= 100, lines
+    assert [line.split(":")[0] for line in (*lines[:2], lines[-1])] == ["verdict", "sample", "next"]
+
+
+def remove_and_notify(view, name):
+    plan = guarded.remove(view, name)
+    return replace(plan, steps=(steps.RunCommand("notify", ("true",)), *plan.steps))
+
+
+def test_pass_is_short_and_names_exactly_its_qualifiers() -> None:
+    for count in range(len(QUALIFIERS) + 1):
+        for phrases in combinations(QUALIFIERS, count):
+            fields = {name: value for phrase in phrases for name, value in QUALIFIERS[phrase].items()}
+            lines = format_briefly(replace(PASS, **fields))
+            assert_is_short_sample(lines)
+            assert tuple(phrase for phrase in QUALIFIERS if phrase in "\n".join(lines)) == phrases
+
+
+def test_lint_failure_comes_last_and_does_not_count_runs() -> None:
+    failed = replace(PASS, findings=(replace(FINDING, level=ERROR),))
+    verdict, cause, command = format_briefly(failed, PASS)[-3:]
+    assert verdict == "verdict: failed: guarded:remove: 1 lint error"
+    assert cause == "cause: step 3: NO-BACKUP: no backup"
+    assert ovnswap(*command.split()[2:]).exit_code == 0
+    header, _, body = render(gate_page([failed])).partition("</header>")
+    assert cause in header
+    assert ["100.0 %" in text for text in (body, render(gate_page([PASS])))] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("failed", "passed", "is_named"),
+    [
+        (["v1.13.15", "v1.15.9"], ["v1.16.2"], True),
+        (["v1.13.15", "v1.15.9"], [], False),
+        (["v1.16.2"], ["v1.13.15", "v1.16.2"], False),
+    ],
+)
+def test_verdict_names_releases_only_if_failure_depends_on_them(failed, passed, is_named) -> None:
+    variant, good = SUBJECT.select_clusters()[0], succeed(Case(PlanRequest("guarded", "remove", "old")))
+    bad = replace(good, verdict=Verdict.STUCK, reasons=("P8: a member is missing",))
+    runs = [
+        ("calm", replace(variant, versions=replace(variant.versions, kube_ovn=release)), summary)
+        for releases, summary in ((failed, bad), (passed, good))
+        for release in releases
+    ]
+    verdict = format_briefly(replace(PASS, failures=tuple(group_failures(runs)), tested_releases=(*failed, *passed)))[
+        -3
+    ]
+    assert (", ".join(failed) in verdict, "--kube-ovn" in verdict) == (is_named, is_named)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("command", "argument"), [("gate", "--members=3"), ("rehearse", OLD_NODE)])
+def test_command_reports_unexecuted_step_in_short_pass(command: str, argument: str) -> None:
+    result = ovnswap(command, f"{__name__}:remove_and_notify", argument, "--runs", "2", "--jobs", "1")
+    assert result.exit_code == 0, result.output
+    assert_is_short_sample(result.stdout.splitlines())
+    assert "limits: 1 command step not executed" in result.stdout
+    assert not labeled(result.stderr, "first failure")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "arguments",
+    [("gate", "documented:remove", "--replays=0"), ("rehearse", "remove", OLD_NODE, "--procedure=documented")],
+    ids=["gate", "rehearse"],
+)
+def test_command_announces_first_failure_and_ends_with_its_replay(arguments: tuple[str, ...]) -> None:
+    result = ovnswap(*arguments, "--runs", "2", "--jobs", "1")
+    assert len(labeled(result.stderr, "first failure")) == 1
+    ending = result.stdout.splitlines()[-3:]
+    assert [line.split(":")[0] for line in ending] == ["verdict", "cause", "next"]
+    assert ovnswap(*ending[-1].split()[2:]).exit_code == 1
