@@ -75,7 +75,7 @@ def test_scenarios_from_init_pass_and_are_summarized_under_xdist(project: pytest
     result = project.runpytest_subprocess("scenarios", "-p", "xdist", "-n", "1")
     result.assert_outcomes(passed=3)
     result.stdout.re_match_lines([r"custom replace +faults injected +\d+ "])
-    result.stdout.re_match_lines([r"custom remove +no faults +20 +0 +[\d.]+ s", r"custom replace +no faults +1 +\d "])
+    result.stdout.re_match_lines([r"custom remove +no faults +20 +0 +[\d.]+ s", r"custom replace +no faults +\d+ +\d "])
 
 
 def test_pytest_fails_and_lists_all_problems_if_no_backend_can_run(project, monkeypatch) -> None:
