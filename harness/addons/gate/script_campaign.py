@@ -349,8 +349,12 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
     """Raise :class:`BadInput` if the fault-free run ``calm`` changed nothing, because there is then nothing to test."""
     if not calm.changes and (calm.code or not calm.failures):
         ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
-        why = " ".join(calm.output.split())[-200:] or "it printed nothing"
-        todo = suggest_stubs(calm.missing_programs) or "if it needs arguments, pass them after --"
+        is_playbook = "PLAY RECAP" in calm.output  # The lab prints the failed task or unmatched group last.
+        output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.output
+        why = " ".join(output.split())[-200:] or "it printed nothing"
+        todo = suggest_stubs(calm.missing_programs) or (
+            "" if is_playbook else "if it needs arguments, pass them after --"
+        )
         seen = f"{path} made no changes to the lab's cluster and {ending}"
         raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
 

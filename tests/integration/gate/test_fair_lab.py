@@ -8,7 +8,7 @@ import pytest
 from harness import executors
 from harness.addons.gate._script_explanation import explain_script_quorum_loss
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST
-from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import DATABASES
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
@@ -26,7 +26,7 @@ STATUS = "```\nkubectl ko nb status\nkubectl ko sb status\n```\n"
 CHECK = f"Continue only if all members are healthy.\n{STATUS}"
 DELETE = f"```\n{K} delete pod -l app=ovn-central --field-selector spec.nodeName={NODES[1]}\n```\n"
 RESTART_CLIENT = f"{K} rollout restart deploy/kube-ovn-controller"
-METHODS = [INTERPRETED]
+METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=(pytest.mark.slow, in_a_sandbox, needs_kubectl))]
 
 
 @pytest.mark.parametrize("moved", [False, True])

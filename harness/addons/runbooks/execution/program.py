@@ -19,6 +19,7 @@ from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS
 from harness.addons.lab.state_dirs import read_bundled_file
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
 from harness.addons.runbooks.formats import markdown as markdown_page
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
@@ -102,7 +103,8 @@ class PreparedProgram:
             here = node or next(
                 (inferred.node for inferred in inferences if inferred.node in spec.node_names()), default_node
             )
-            content, numbers = runbook_to_script(page, path.name, here, members)
+            address = spec.address(here) if here in members else ""
+            content, numbers = runbook_to_script(page, path.name, here, members, address)
             command = ["bash", "/script/page.sh"]
         command[0] = "bash" if command[0] == "sh" else command[0]
         visible, texts = find_called_files(path, content)
@@ -245,11 +247,13 @@ def _find_line_in_task(playbook: str, first: int, command: str) -> int:
     return max(scores, key=lambda number: scores[number], default=first)
 
 
-def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:
+def runbook_to_script(
+    content: str, name: str, node: str, members: Sequence[str], address: str = ""
+) -> tuple[str, list[int]]:
     """Convert a runbook's commands to one script, and return it with the source line number of each script line.
 
     A command that uses database files acts on the nodes that the text above it names. If the text names none, the
-    command acts on ``node``. Raise :class:`BadInput` if the runbook has no commands.
+    command acts on ``node``, whose IP is ``address``. Raise :class:`BadInput` if the runbook has no commands.
     """
     commands = [
         command
@@ -261,7 +265,11 @@ def runbook_to_script(content: str, name: str, node: str, members: Sequence[str]
             f"no commands found in {name}", todo="if it is a script, start it with #!/bin/bash or name it NAME.sh"
         )
     script_lines = [(0, line) for line in read_bundled_file("person.sh").splitlines()]
+    if any(REMOVES_MEMBER.search(command.text) for command in commands):
+        script_lines.append((0, f"departing_address={shlex.quote(address)}"))
     for command in commands:
+        if command.prose.strip():
+            script_lines.append((0, f"is_check_requested={'yes' if CHECK_ALL_MEMBERS.search(command.prose) else ''}"))
         where = {"": node, TARGET_NODE: node, EVERY_MEMBER: " ".join(members)}.get(
             command.mentioned_hosts, command.mentioned_hosts.replace(",", " ")
         )

@@ -2,6 +2,22 @@
 # After an injected fault, the operator stops at the first failed command, unless the runbook handles the failure.
 trap '[ ! -s /lab/hurt ] || ! grep -q "[1-9]" /tmp/code || builtin exit 1' ERR
 : >/tmp/code
+# Print the followers in a leader's status that have sent no message for 10 s.
+list_unresponsive() {
+  grep -q '^Role: leader' "$1" && grep -E '^ +[0-9a-f]{4} \(' "$1" | grep -vE '\(self\)|last msg [0-9]{1,4} ms'
+}
+# After a fault or on request, an operator who has read both statuses waits up to 120 s for every member, and then stops.
+check_members() {
+  local attempt
+  grep '^Name: OVN_' /tmp/said >>/tmp/inspected || return 0
+  [[ -s /lab/hurt || -n ${is_check_requested:-} ]] && grep -q North /tmp/inspected && grep -q South /tmp/inspected || return 0
+  for attempt in {1..12}; do
+    list_unresponsive /tmp/said | grep -qvwF "${departing_address:-no address}" || return 0
+    sleep 10
+    command kubectl "$@" >/tmp/said || return 1
+  done
+  builtin exit 1
+}
 kubectl() {
   local word words=()
   for word; do # Drop --watch and --follow, because an operator would interrupt the command after reading its output.
@@ -20,6 +36,7 @@ kubectl() {
         code=$?
       done
       ! grep -q -- "${kicked:-no server}" /tmp/said || [ ! -s /lab/hurt ] || code=1
+      [[ -n ${kicked:-} && -z ${is_check_requested:-} ]] || check_members "$@" || code=1
       ;;
   esac
   echo "$code" >/tmp/code
