@@ -36,7 +36,7 @@ wait_healthy 3
 for db in nb sb; do
   id=$(kubectl ko "$db" status | grep -F "at tcp:[$ip]:" | awk '{print $1}')
   kubectl ko "$db" kick "$id"
-  sleep 15 # The leader labels lag if the kicked server was the leader.
+  until out=$(kubectl ko "$db" status) && grep -q 'Role: leader' <<<"$out" && ! grep -qF "[$ip]" <<<"$out" && grep -q 'committed: 0' <<<"$out"; do sleep 5; tries=$((${tries:-0} + 1)); [ "$tries" -lt 60 ] || exit 1; done
 done
 wait_healthy 2
 ssh "$node" 'd=$(sudo mktemp -d /etc/origin/ovn-old.XXXXXX) && sudo mv /etc/origin/ovn/ovn?b_db.* "$d"'

@@ -14,16 +14,8 @@ RUNS = 3
 
 # Each entry has the checks that the gate misses for a pair, and the cause.
 KNOWN_MISSES = {
-    "add_database_node": ({"twin blamed"}, "the simulated operator continues after a wait times out"),
-    "reboot_if_required": ({"twin failed", "twin blamed"}, "the conditional reboot never runs"),
-    "reboot_serially": ({"correct passed", "twin failed", "twin blamed"}, "Ansible's reboot module fails in a lab"),
-    "rejoin_member": ({"correct passed"}, "lint treats a rejoin as an incomplete removal"),
-    "remove_by_name": ({"twin blamed"}, "the kubectl wrapper is blamed instead of its caller"),
-    "remove_one_of_five": ({"correct passed"}, "false KICK-UNCONFIRMED"),
-    "remove_retired_node": ({"correct passed"}, "false KICK-UNCONFIRMED and KICK-HEALTH"),
-    "replace_with_options": ({"correct passed", "twin blamed"}, "false FILES-EARLY, and the last line is blamed"),
-    "replace_with_spare": ({"correct passed", "twin blamed"}, "false FILES-EARLY, and the kubectl wrapper is blamed"),
-    "restart_followers_first": ({"twin blamed"}, "the kubectl wrapper is blamed instead of its caller"),
+    "replace_with_options": ({"twin blamed"}, "the last line is blamed"),
+    "replace_with_spare": ({"twin blamed"}, "a later line is blamed"),
 }
 
 CASES = [
