@@ -81,6 +81,7 @@ class GateSettings:
         min_coverage: The coverage level that is required to pass (``--at-least``). Its cases run first.
         selection: The fault types and the share of the cases to run.
         pool: An executor, such as Dask's, that runs the cases instead of ``jobs`` local processes.
+        on_first_failure: A callback that receives the number and the result of the first failed run.
     """
 
     budget: float | None = 60.0
@@ -96,6 +97,7 @@ class GateSettings:
     min_coverage: str | None = None
     selection: CaseSelection = ALL_CASES
     pool: Executor | None = None
+    on_first_failure: Callable[[int, RunSummary], None] = lambda number, run: None
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
@@ -317,6 +319,8 @@ class StageRunner:
         if stage_case.stage == "faults" and summary.verdict is not Verdict.VOID:
             self._covered.add(stage_case.combination)
         has_failed = is_failed_run(summary, stage_case.variant) and not self._get_exemption(stage_run)
+        if has_failed and not self._failed_count:
+            self._settings.on_first_failure(len(self._runs), summary)
         self._failed_count += has_failed
         self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
         return stage_case.stage in FAULT_FREE_STAGES and (has_failed or has_unaccepted_stall(summary))

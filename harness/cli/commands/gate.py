@@ -92,6 +92,7 @@ from harness.rehearsal.dask_workers import connect_workers
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.verdict import Verdict
 from harness.report import json_data as data
+from harness.report._brief import format_first_failure
 from harness.report.page import render
 from harness.util.phrases import count_noun
 from harness.util.signals import stop_on_signals
@@ -827,14 +828,11 @@ def _score_mutants(
 def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | None = None) -> GateResult:
     baseline = against.select_baseline(subject) if against is not None else None
     last_report = started = time.monotonic()
-    has_failed = False
+    settings = replace(settings, on_first_failure=lambda number, run: print_message(format_first_failure(number, run)))
     with status_line(f"gating {subject.label}") as show:
 
         def report_progress(stage: str, runs: int, failed: int) -> None:
-            nonlocal last_report, has_failed
-            if failed and not has_failed:
-                has_failed = True
-                print_message(f"first failure: run {runs} (stage: {stage})")
+            nonlocal last_report
             now = time.monotonic()
             message = f"{subject.label}: {stage}: {runs} run{'s' * (runs != 1)}, {now - started:.0f} s, {failed} failed"
             if show is not None:
