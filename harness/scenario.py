@@ -5,6 +5,7 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
@@ -267,6 +268,8 @@ def swap_with_faults(
         if last_fault_at is None and progress.number == from_step:
             last_fault_at = executor.now() + max((timed.after for timed in faults.faults), default=0.0)
             session.monitor.context.forgiven |= {node.address for node in view.nodes if node.name in faulty}
+            if _has_lasting_fault(injected):
+                session.monitor.context.faults_end_at = math.inf
             executor.arm(faults)
 
     def run_and_resume() -> AttemptResult:
@@ -336,6 +339,16 @@ def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[
     require_command_log(executor).set_results(title, exit_codes, seconds)
 
 
+def _has_lasting_fault(faults: Sequence[Fault]) -> bool:
+    """Return whether one of ``faults`` lasts until it is ended, and no later one ends it."""
+    for index, fault in enumerate(faults):
+        ending = FAULT_PROPERTIES[fault.kind].ended_by
+        endings = (later for later in faults[index + 1 :] if later.kind is ending)
+        if ending is not None and not any(later.nodes in ((), fault.nodes) for later in endings):
+            return True
+    return False
+
+
 def _end_faults(session: ScenarioExecutor, faults: Iterable[Fault]) -> None:
     """End those ``faults`` that are still active, and give the cluster time to recover from them."""
     endings = [(FAULT_PROPERTIES[fault.kind].ended_by, fault.nodes) for fault in faults]
@@ -344,6 +357,8 @@ def _end_faults(session: ScenarioExecutor, faults: Iterable[Fault]) -> None:
         for ending, nodes in endings:
             if ending is kind:
                 was_active |= session.inject(Fault(kind, () if kind is FaultKind.HEAL else nodes))
+    context = session.monitor.context
+    context.faults_end_at = min(context.faults_end_at, session.now())
     if was_active:
         session.sleep(RESUME_DELAY)
         with suppress(WaitTimeout):  # An incomplete change can keep the cluster unhealthy.

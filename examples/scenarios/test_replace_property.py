@@ -4,7 +4,7 @@ It tests the procedure in runbooks/replacement.py.
 """
 
 import pytest
-from hypothesis import Phase, assume, given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, FaultKind, Tape, scenario, strategies
@@ -31,12 +31,9 @@ FAULT_KINDS = (FaultKind.CRASH, FaultKind.PAUSE, FaultKind.PARTITION, FaultKind.
 def test_replace_survives_one_fault(ovn, members, role, seed, data):
     spec = ClusterSpec(members=members, spares=1, versions=TODAY)
     faults = data.draw(strategies.fault_plans(spec, FAULT_KINDS, within=180, most=1).filter(lambda plan: plan.faults))
-    new_node = spec.node_names()[-1]
-    # A partition that never heals keeps the new node from joining within ten minutes (L3), with any procedure.
-    last = faults.faults[-1].fault
-    assume(last.kind is not FaultKind.PARTITION or new_node not in last.nodes)
     with ovn.closing(spec, Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)
+        new_node = spec.node_names()[-1]
 
         # If the fault stops the run, the procedure is called again to resume it.
         outcome = scenario.swap_with_faults(cluster, lambda view: replacement.replace(view, old_node, new_node), faults)

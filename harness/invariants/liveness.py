@@ -127,7 +127,7 @@ class MembershipChangesFinish(Invariant):
                 for change, kind, host in _pending_changes(status):
                     key = database, node, change
                     since = self._since[key] = before.get(key, view.at)
-                    if view.at - since > MAX_MEMBERSHIP_CHANGE_SECONDS:
+                    if view.at - max(since, self.context.faults_end_at) > MAX_MEMBERSHIP_CHANGE_SECONDS:
                         text = f"{database} server on {node} has been {change} for over ten minutes"
                         self.report_violation(with_symptom(text, f"slow {kind}", node, host), database)
 

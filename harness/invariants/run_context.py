@@ -53,6 +53,8 @@ class RunContext:
     """Whether the operator accepts that a small cluster loses quorum while a member restarts."""
     own_term: bool = False
     """Unused. It is kept because code written for earlier releases sets it."""
+    faults_end_at: float = field(default=-1.0, kw_only=True)
+    """The time until which a scenario keeps a lasting fault. A membership change can only be late after it."""
     forgiven: frozenset[str] = frozenset()
     """The hosts that faults have affected. A quorum loss that their failure explains is not a violation (P2)."""
     forgetful: set[str] = field(default_factory=set)

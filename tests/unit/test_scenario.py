@@ -11,7 +11,7 @@ import pytest
 from harness import OvnswapError, Tape, executors, resumable, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
@@ -130,3 +130,15 @@ def test_remove_finishes_if_pods_became_ready_within_same_second() -> None:
 def test_run_log_can_be_sent_by_xdist_if_message_has_tags():
     log = RunLog(excused=[ExemptedViolation("documented remove", "P1", tag("nb loses quorum", "symptom"))])
     assert execnet.loads(execnet.dumps(log.to_data()))["excused"][0]["message"] == "nb loses quorum"
+
+
+@pytest.mark.slow
+def test_join_is_not_late_while_new_node_stays_partitioned() -> None:
+    spec = ClusterSpec(members=3, spares=1, versions=TODAY)
+    *_, old, new = spec.node_names()
+    faults = FaultPlan((TimedFault(0.0, Fault(FaultKind.PARTITION, (new,))),))
+    with closing(executors.create("sim", spec)) as lab:
+        outcome = scenario.swap_with_faults(lab, lambda view: guarded.replace(view, old, new), faults)
+
+    assert outcome.result.started > 600
+    scenario.assert_end(outcome)
