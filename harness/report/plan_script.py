@@ -90,7 +90,7 @@ REQUIRED_FUNCTIONS = ("step", "phase", "note")
 _JSON_SYNTAX = str.maketrans('"\\{}', "'/()")
 """Replacements for the characters that would damage the run record, into which the script pastes a step's title."""
 _CHECK_FIRST_STEP = (
-    'if ! { [ "${1:-1}" -ge 1 ] && [ "${1:-1}" -le "$steps" ]; } 2>/dev/null; then',
+    'if ! [ "${1:-1}" -ge 1 ] 2>/dev/null || [ "${1:-1}" -gt "$steps" ]; then',
     '  say "invalid step $1 -> pass a number from 1 to $steps, or no argument"',
     "  case $- in *i*) set -- ;; *) exit 2 ;; esac",
     "fi",

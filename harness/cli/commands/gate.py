@@ -843,6 +843,8 @@ def _run_gate(subject: Subject, settings: GateSettings, against: _GateInput | No
 
         if subject.is_plan:
             result = judge.gate_plan(subject, settings, report_progress, baseline)
+            if not result.variants:
+                return result
             plan, _ = result.subject.plan(result.variants[0])
             return replace(result, command_step_count=len(list_commands(plan)))
         from harness.addons.gate import script_stages as plays
