@@ -310,6 +310,10 @@ class ProcessFiles:
         tree, tree_path = self.resolve(path)
         return tree.is_folder(tree_path) or any(self.absolute(m.inside) == self.absolute(path) for m in self._mounts)
 
+    def is_kernel_file(self, path: str) -> bool:
+        """Return whether a write to ``path`` would control the kernel, which the lab does not simulate."""
+        return self.absolute(path).startswith("/proc/")
+
     def exists(self, path: str) -> bool:
         return self.is_file(path) or self.is_folder(path)
 
@@ -334,7 +338,7 @@ class ProcessFiles:
         tree, tree_path = self.resolve(path)
         if tree.is_folder(tree_path):
             raise NoFile("Is a directory")
-        if not tree.is_folder(posixpath.dirname(tree_path)):
+        if self.is_kernel_file(path) or not tree.is_folder(posixpath.dirname(tree_path)):
             raise NoFile(FILE_NOT_FOUND_MESSAGE)
         tree.write(tree_path, content)
 
