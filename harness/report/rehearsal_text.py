@@ -254,7 +254,7 @@ def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
 
 
 def _describe_quorum_losses(tally: RehearsalTally) -> str:
-    return f"the fault caused quorum loss in {tally.passed_with_quorum_loss} of the runs that passed"
+    return f"the fault caused quorum loss in {tally.passed_with_quorum_loss} of the runs that did not fail"
 
 
 def _suggest_next_command(rehearsal: Rehearsal) -> str:
