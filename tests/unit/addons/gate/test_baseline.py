@@ -84,7 +84,7 @@ def test_failing_procedure_does_not_regress_from_its_copy(monkeypatch: pytest.Mo
     result = gate_plan(subject, SINGLE_RUN, baseline=copy)
     assert result.failures
     assert (result.regressions, result.step_changes) == ((), ())
-    assert set() < set(batches[1]) < set(batches[0])
+    assert set() < set(batches[1]) == set(batches[0])  # The gate stops after the first run of each release.
     assert result.compared_runs == len(batches[1])
 
 
