@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness.cluster._compression import decompress
 from harness.cluster._row_operations import (
     Operation,
     Row,
@@ -23,7 +24,7 @@ from harness.cluster._row_operations import (
     is_root,
     without_references,
 )
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION, run_ovsdb_tool
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES, run_ovsdb_tool
 
 TRANSACTION_COMMENT = "ovnswap restore"
 
@@ -100,7 +101,8 @@ def read_rows(path: Path) -> DatabaseRows:
     """
     with tempfile.TemporaryDirectory(prefix="ovnswap-rows-") as directory:
         snapshot = Path(directory) / "snapshot"
-        run_ovsdb_tool(path, "compact", str(path.absolute()), str(snapshot))
+        with decompress(path, MAX_BACKUP_BYTES) as plain:
+            run_ovsdb_tool(plain, "compact", str(plain.absolute()), str(snapshot))
         with snapshot.open(encoding="utf-8", newline="\n") as file:
             _, schema, _, record = (file.readline() for _ in range(4))  # Each record follows a header line.
     content = json.loads(record or "{}", object_hook=_serialize_row)

@@ -13,7 +13,7 @@ import stat
 import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
@@ -22,6 +22,7 @@ from typing import Any
 from harness.cluster import Database
 from harness.cluster._backup_loading import read_records, require_ovsdb_tool
 from harness.cluster._backup_repair import diagnose_loading
+from harness.cluster._compression import decompress
 from harness.cluster._copy_scripts import CONVERT, CONVERTED_RECORD, LOAD
 from harness.cluster._timeouts import extend_timeout
 from harness.errors import BadInput
@@ -190,7 +191,8 @@ class BackupFile:
 
     ``row_counts`` has the row count of each table in :data:`SUMMARIZED_TABLES`. ``installation_id`` is the value of
     :data:`INSTALLATION_ID_OPTION`, or "" if the backup has none. ``modified_at`` is the file's modification time, and
-    ``digest`` is its SHA-256 checksum. ``schema_version`` changes between OVN releases. ``columns`` maps each
+    ``digest`` and ``size`` are the SHA-256 checksum and the length of its decompressed content.
+    ``schema_version`` changes between OVN releases. ``columns`` maps each
     ``TABLE.COLUMN`` to its definition in the schema. ``last_transaction_at`` is the time of the last transaction that
     has a timestamp, or None. Unlike the modification time, it does not change when the file is copied.
     """
@@ -204,6 +206,7 @@ class BackupFile:
     schema_version: str = ""
     columns: Mapping[str, str] = field(default_factory=dict)
     last_transaction_at: datetime | None = None
+    size: int = 0
 
     def format_row_counts(self) -> str:
         """Format the row counts as one line."""
@@ -230,10 +233,18 @@ def check_readable(path: Path) -> None:
 
 
 def read_backup(path: Path) -> BackupFile:
-    """Load and summarize a backup. Raise :class:`BadInput` unless the whole database can be restored from it."""
+    """Load and summarize a backup, which may be compressed with gzip or xz.
+
+    Raise :class:`BadInput` unless the whole database can be restored from it.
+    """
     require_ovsdb_tool()
-    check_readable(path)
-    written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+    with decompress(path, MAX_BACKUP_BYTES) as plain:
+        check_readable(plain)
+        written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+        return replace(_summarize(plain, written), path=path, size=plain.stat().st_size)
+
+
+def _summarize(path: Path, written: datetime) -> BackupFile:
     if is_clustered(path):
         todo = f"ovnswap convert {quote_path(path)} NEW_FILE, then pass NEW_FILE"
         raise BadInput(f"{path} is a clustered database file, not a standalone backup", todo=todo)

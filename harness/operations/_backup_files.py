@@ -5,63 +5,72 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.cluster import DATABASES, backup_file
 from harness.cluster._backup_loading import list_stored_rows, read_records, require_ovsdb_tool
 from harness.cluster._backup_repair import diagnose_loading
+from harness.cluster._compression import decompress
 from harness.cluster._copy_scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
+from harness.operations._backup_search import find_backups
 from harness.util.phrases import count_noun
-from harness.util.quoting import quote_path
+from harness.util.quoting import clean, quote_path
 
 _CHECK_ID = "BACKUP"
-_BACKUP_PATTERNS = ("ovn[ns]b_db.db", "*ovn[ns]b_db*.backup")
-"""The file names that ``ovnswap backup``, ``apply``, exported plans and ``kubectl ko`` give to backups."""
+_SKIPPED_ID = "SKIPPED"
 
 
 def verify_backups(path: Path) -> list[Check]:
     """Load the file ``path``, or each backup below the directory ``path``, and return one check for each file.
 
-    Raises :class:`BadInput` if there is no such file, or if ovsdb-tool is not installed.
+    Each skipped path gets a warning. Raises :class:`BadInput` if there is no backup, or if ovsdb-tool is not
+    installed.
     """
     if not path.exists():
         raise BadInput(f"{path} not found", todo="pass a backup file, or a directory with backups")
-    files = sorted(_find_backups(path)) if path.is_dir() else [path]
+    files, reasons = find_backups(path) if path.is_dir() else ([path], {})
+    skipped = [Check(_SKIPPED_ID, WARN, clean(str(file)), reason) for file, reason in reasons.items()]
+    if not files and skipped:
+        why = f"skipped {count_noun(len(skipped), 'path')}, such as {skipped[0].seen}: {skipped[0].why}"
+        raise BadInput(f"no backups found in {path}", why=why, todo="extract any archives, or pass another path")
     if not files:
-        why = f"no file below it is named {' or '.join(_BACKUP_PATTERNS)}"
-        raise BadInput(f"no backups found in {path}", why=why, todo="pass the path of a backup file")
+        raise BadInput(f"no backups found in {path}", why="it contains no files", todo="pass the path of a backup")
     require_ovsdb_tool()
-    return [_verify_backup(file) for file in files]
+    return [*map(_verify_backup, files), *skipped]
 
 
-def _find_backups(directory: Path) -> Iterator[Path]:
-    def reject(error: OSError) -> None:
-        raise BadInput(f"cannot list {error.filename}: {error.strerror}", todo="rerun this command as its owner")
-
-    for parent, subdirectories, names in os.walk(directory, onerror=reject):
-        # A backup that is in progress keeps its incomplete files in a hidden directory.
-        subdirectories[:] = [name for name in subdirectories if not name.startswith(".")]
-        paths = (Path(parent, name) for name in names)
-        yield from (path for path in paths if any(map(path.match, _BACKUP_PATTERNS)))
+def describe_partial_result(checks: Sequence[Check]) -> str:
+    """Return the verdict line if every backup passed but files were skipped. Otherwise return ""."""
+    skipped = sum(check.id == _SKIPPED_ID for check in checks)
+    if not skipped or any(check.verdict == REFUSED for check in checks):
+        return ""
+    verified = count_noun(len(checks) - skipped, "backup")
+    return f"healthy as far as checked: {verified} verified, {count_noun(skipped, 'path')} skipped"
 
 
 def _verify_backup(path: Path) -> Check:
     try:
-        backup_file.check_readable(path)
-        if backup_file.is_clustered(path):
-            with tempfile.TemporaryDirectory() as directory:
-                rows = _convert_member_file(path, Path(directory) / "db")
-            seen = f"{path} is a clustered file, and its {count_noun(rows, 'row')} can be converted"
-            return Check(_CHECK_ID, WARN, seen, todo=f"before a restore: ovnswap convert {quote_path(path)} NEW_FILE")
-        database = backup_file.read_backup(path).database
-        records = read_records(path)
+        with decompress(path, backup_file.MAX_BACKUP_BYTES) as plain:
+            return _check_content(path, plain)
     except BadInput as error:
         return Check(_CHECK_ID, REFUSED, error.seen, error.why, error.todo)
     except OSError as error:
         return Check(_CHECK_ID, REFUSED, f"cannot verify {path}: {error}", todo="check the free space in TMPDIR")
+
+
+def _check_content(path: Path, plain: Path) -> Check:
+    """Load ``plain``, which has the decompressed content of the backup ``path``."""
+    backup_file.check_readable(plain)
+    if backup_file.is_clustered(plain):
+        with tempfile.TemporaryDirectory() as directory:
+            rows = _convert_member_file(plain, Path(directory) / "db")
+        seen = f"{path} is a clustered file, and its {count_noun(rows, 'row')} can be converted"
+        return Check(_CHECK_ID, WARN, seen, todo=f"before a restore: ovnswap convert {quote_path(path)} NEW_FILE")
+    database = backup_file.read_backup(plain).database
+    records = read_records(plain)
     seen = f"{path} loads completely: {count_noun(len(list_stored_rows(records)), 'row')} of {database}"
     is_snapshot = len(records) <= 2  # The first record is the schema.
     if is_snapshot or records[-1] == CONVERTED_RECORD:
@@ -76,6 +85,11 @@ def convert_backup(path: Path, target: Path, *, drop_overwritten: bool) -> tuple
     ``path`` is a member's clustered file or a standalone backup. Raises :class:`BadInput` if ``target`` exists, or if
     the result would lack rows. ``target`` is not created in that case.
     """
+    with decompress(path, backup_file.MAX_BACKUP_BYTES) as plain:
+        return _convert(plain, target, drop_overwritten=drop_overwritten)
+
+
+def _convert(path: Path, target: Path, *, drop_overwritten: bool) -> tuple[int, list[str]]:
     backup_file.check_readable(path)
     require_ovsdb_tool()
     if os.path.lexists(target):

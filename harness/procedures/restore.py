@@ -130,18 +130,20 @@ def _plan_new_restore(
     except Refused as error:
         refusal = Check(_BACKUP_CHECK, REFUSED, error.seen, error.why, error.todo)
         plan = (
-            _plan_offline(view, stage, notes, "requested") if offline else _plan_online(view, stage, notes, "default")
+            _plan_offline(view, stage, backup.size, notes, "requested")
+            if offline
+            else _plan_online(view, stage, notes, "default")
         )
         return replace(plan, checks=(refusal,))
     notes += difference_notes
     if offline:
-        return _plan_offline(view, stage, notes, "the offline method was requested")
+        return _plan_offline(view, stage, backup.size, notes, "the offline method was requested")
     reason = "a difference that is too large for one transaction is refused, and needs --offline"
     if difference is not None:
         seconds, limit = difference.blocking_seconds, max_blocking_seconds(view, database)
         reason = f"one transaction is expected to block the servers for {seconds:.1f} s, and the limit is {limit:.1f} s"
         if seconds > limit:
-            return _plan_offline(view, stage, notes, reason)
+            return _plan_offline(view, stage, backup.size, notes, reason)
     return replace(_plan_online(view, stage, notes, reason), checks=tuple(checks))
 
 
@@ -179,7 +181,7 @@ def _compare_and_back_up(stage: StageBackup) -> list[Step]:
     return [CompareBackup(stage.database, stage.file, stage.digest), Backup(stage.database)]
 
 
-def _plan_offline(view: ClusterView, stage: StageBackup, notes: list[str], reason: str) -> Plan:
+def _plan_offline(view: ClusterView, stage: StageBackup, backup_bytes: int, notes: list[str], reason: str) -> Plan:
     """Return a plan that bootstraps the database on the first node, and lets the other members join it."""
     database, directory, first = stage.database, view.directory, _find_first_node(view)
     members = [node for host in view.node_ips if (node := view.node_at(host)) is not None]
@@ -199,7 +201,7 @@ def _plan_offline(view: ClusterView, stage: StageBackup, notes: list[str], reaso
     checks = [*check_raft_health(view), *_check_members(view), *check_installation(view, view.node_ips)]
     checks += size.detect_warnings(view)
     order = f"offline restore: stop {CENTRAL}, and bootstrap {database} from the backup on {first.name} ({reason})"
-    outage = describe_outage(database, Path(stage.file).stat().st_size)
+    outage = describe_outage(database, backup_bytes)
     plan = _create_plan(first, plan_steps, order, [*notes, outage], checks)
     return add_stop_notes(view, _add_last_steps(view, plan, [database]))
 

@@ -19,6 +19,7 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import NOTE, LintFinding
 from harness.cluster import Versions
 from harness.errors import BadInput
+from harness.util.terminal_text import decode_lenient
 
 APPROVALS_FILE = "gate-approvals.txt"
 """The file that the gate reads from the current directory, if it exists."""
@@ -33,7 +34,7 @@ class ComparisonFinding(LintFinding):
 def parse_approvals(content: bytes) -> dict[str, str]:
     """Return the location and the reason of each approval, by digest. Raise :class:`BadInput` for an invalid line."""
     approvals = {}
-    for number, line in enumerate(content.decode("utf-8-sig", errors="replace").split("\n"), 1):
+    for number, line in enumerate(re.split(r"\r*\n|\r", decode_lenient(content)), 1):
         text = line.strip()
         if not text or text.startswith("#"):
             continue

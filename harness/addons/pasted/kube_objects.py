@@ -20,6 +20,7 @@ from harness.cluster import CENTRAL, Versions, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.names import MONITOR
 from harness.cluster.object_names import is_label, is_object_name
+from harness.errors import BadInput
 
 Object = Mapping[str, Any]
 T = TypeVar("T")
@@ -173,6 +174,23 @@ _YAML_LINE = re.compile(r"\s|-(?:\s|$|--$)|#|[A-Za-z][\w./-]*:(?:\s|$)|$|\}|\]")
 _YAML_ITEM_PATTERN = re.compile(r"^(?P<indent> *)- apiVersion:", re.M)
 _YAML_KIND = re.compile(r"^\s*(?:- )?[\"']?kind[\"']?\s*: +[\"']?(\w+)", re.M)
 _YAML_PARTS = re.compile(r"^\s*[\"']?(?:containers|nodeInfo)[\"']?\s*:", re.M)
+_YAML_START = re.compile(r"apiVersion: [\w./]+[ \t]*[\r\n]")
+_YAML_END = re.compile(rf"\n(?!{_YAML_LINE.pattern})")
+
+
+def check_yaml_size(name: str, content: str) -> None:
+    """Raise :class:`BadInput` if the raw input has too much consecutive YAML. This is much faster than splitting it."""
+    position = 0
+    while len(content) - position > MAX_YAML_SIZE and (start := _YAML_START.search(content, position)):
+        end = _YAML_END.search(content, start.start())
+        position = end.start() if end is not None else len(content)
+        if position - start.start() > MAX_YAML_SIZE:
+            raise _build_size_error(InputLocation(name, content.count("\n", 0, start.start()) + 1))
+
+
+def _build_size_error(source: InputLocation) -> BadInput:
+    seen = f"the YAML input exceeds the limit of {MAX_YAML_SIZE >> 20} MiB"
+    return source.input_error(seen, todo="use kubectl get -o json, which is much faster to parse")
 
 
 def _parse_yaml(section: CommandSection) -> Iterator[ParsedObject]:
@@ -181,8 +199,7 @@ def _parse_yaml(section: CommandSection) -> Iterator[ParsedObject]:
     from harness.util.yaml_loader import TooManyValues, load
 
     if len(section.text) > MAX_YAML_SIZE:
-        seen = f"the YAML input exceeds the limit of {MAX_YAML_SIZE >> 20} MiB"
-        raise section.source().input_error(seen, todo="use kubectl get -o json, which is much faster to parse")
+        raise _build_size_error(section.source())
     for line, text, listed in _yaml_documents(section):
         if not _may_be_relevant(text):
             continue

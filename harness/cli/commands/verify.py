@@ -21,7 +21,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, CONTINUED, DONE, RunRecord
 from harness.errors import BadInput, ExitCode
 from harness.operations import connection
-from harness.operations._backup_files import verify_backups
+from harness.operations._backup_files import describe_partial_result, verify_backups
 from harness.operations._port_checks import verify_ports
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
 from harness.procedures.remedies import diagnose
@@ -75,11 +75,14 @@ def verify(
             "--canary and --backup cannot be combined", why="--backup contacts no cluster", todo="run them separately"
         )
     check_writable(path)
+    verdict = ""
     if backup_path is not None:
         checks = verify_backups(backup_path)
+        if form != "json":
+            verdict = describe_partial_result(checks)
     else:
         checks = _check_cluster(ClusterOptions.from_params(context.params), canary=canary)
-    write(format_checklist(checks, form, add_cluster_arguments, details=details), path, folds=form != "json")
+    write(format_checklist(checks, form, add_cluster_arguments, verdict, details=details), path, folds=form != "json")
     if any(check.verdict == REFUSED for check in checks):
         context.exit(ExitCode.FAILED)
 

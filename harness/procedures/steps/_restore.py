@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, ClassVar, cast
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
+from harness.cluster._compression import FORMAT_SUFFIXES, decompress, detect_compression
 from harness.cluster._copy_scripts import as_one_line
 from harness.cluster._restore_scripts import NOT_SENT, STAGE
 from harness.cluster._row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION, check_readable
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES, check_readable
 from harness.cluster.backup_sources import select_sources
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
@@ -116,7 +119,8 @@ def _require_same_schema(
     schema, socket = f"ovn-{database}.ovsschema", f"unix:/var/run/ovn/ovn{database}_db.sock"
     pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
     get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
-    convert = f"ovsdb-tool convert {quote_path(file)} {schema} {quote_path(f'{file}.converted')}"
+    commands, plain = _build_decompression(file, detect_compression(Path(file)))
+    convert = " && ".join([*commands, f"ovsdb-tool convert {plain} {schema} {quote_path(f'{file}.converted')}"])
     todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
     backup_version, current_version = backup.schema.get("version"), current.schema.get("version")
     if backup_version != current_version:
@@ -128,15 +132,33 @@ def _require_same_schema(
         raise Refused(seen, why="the server would reject the backup", todo=todo)
 
 
-def _require_unchanged_backup(file: str, digest: str) -> None:
-    """Check that the file is still the one that was verified when the plan was built."""
-    check_readable(Path(file))
-    with Path(file).open("rb") as backup:
-        if hashlib.file_digest(backup, "sha256").hexdigest() != digest:
+def _build_decompression(file: str, program: str | None = None) -> tuple[list[str], str]:
+    """Return the shell commands that decompress ``file`` if necessary, and the quoted path of the result.
+
+    By default, the suffix selects ``program``, because a step's commands must be the same on every machine.
+    """
+    if program is None:
+        program = FORMAT_SUFFIXES.get(Path(file).suffix, "")
+    if not program:
+        return [], quote_path(file)
+    plain = quote_path(f"{file}.decompressed")
+    # With -f, both programs copy a file that is not compressed despite its name.
+    return [f"(umask 077; {program} -dcf {quote_path(file)} >{plain})"], plain
+
+
+@contextmanager
+def _open_unchanged_backup(file: str, digest: str) -> Iterator[Path]:
+    """Yield the decompressed backup, if it is still the one that was verified when the plan was built."""
+    with decompress(Path(file), MAX_BACKUP_BYTES) as plain:
+        check_readable(plain)
+        with plain.open("rb") as backup:
+            current_digest = hashlib.file_digest(backup, "sha256").hexdigest()
+        if current_digest != digest:
             raise Refused(
                 f"{file} has changed since the plan was created",
                 todo=f"generate the plan again: ovnswap plan restore {quote_path(file)}",
             )
+        yield plain
 
 
 @dataclass(frozen=True)
@@ -156,7 +178,8 @@ class CompareBackup(Step):
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
         current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
         current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
-        return f"ovsdb-tool query {quote_path(self.file)} {word(query)}", current
+        commands, plain = _build_decompression(self.file)
+        return *commands, f"ovsdb-tool query {plain} {word(query)}", current
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.leader(self.database) is None:
@@ -169,9 +192,9 @@ class CompareBackup(Step):
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        _require_unchanged_backup(self.file, self.digest)
-        if executor.name == "sim":
-            return Reply(0, "skipped: the simulator has no real rows to compare")
+        with _open_unchanged_backup(self.file, self.digest):
+            if executor.name == "sim":
+                return Reply(0, "skipped: the simulator has no real rows to compare")
         return Reply(0, str(compare_with_backup(executor, view, self.database, self.file, self.digest)))
 
 
@@ -205,18 +228,19 @@ class RestoreBackup(Step):
         socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
         restore = lines.in_pod(view, lines.find_leader_pod_name(view, self.database), "")
         restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
-        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{quote_path(self.file)}",)
+        _, plain = _build_decompression(self.file)
+        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{plain}",)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        _require_unchanged_backup(self.file, self.digest)
         leader = view.leader(self.database)
         assert leader is not None, "blocked() saw a leader in this view"
-        if not can_restore_rows(executor):
-            self._require_response(executor.restore(self.database, leader[0], Path(self.file)))
-            return Reply(0, "restored: this backend cannot apply a difference, so it replaced all rows")
+        with _open_unchanged_backup(self.file, self.digest) as plain:
+            if not can_restore_rows(executor):
+                self._require_response(executor.restore(self.database, leader[0], plain))
+                return Reply(0, "restored: this backend cannot apply a difference, so it replaced all rows")
         limit = max_blocking_seconds(view, self.database)
         for _ in range(_MAX_COPIES):
             comparison, view = self._compare(executor, view)
@@ -352,7 +376,7 @@ class StageBackup(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        file = quote_path(self.file)
+        _, file = _build_decompression(self.file)
         arguments = f'{directory} {self.database.file} {word(self.staged_name)} "$(wc -c <{file})"'
         where = (
             f"on {clean(self.node)}, in a container of the {CENTRAL} image with the database directory and the backup"
@@ -361,6 +385,6 @@ class StageBackup(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
-        _require_unchanged_backup(self.file, self.digest)
-        reply = cast(BackupRestores, executor).stage_backup(self.database, self.node, Path(self.file), self.staged_name)
+        with _open_unchanged_backup(self.file, self.digest) as plain:
+            reply = cast(BackupRestores, executor).stage_backup(self.database, self.node, plain, self.staged_name)
         return self.accepted(reply, "fix this error, then rerun this command", "the step changes no database file")

@@ -5,6 +5,8 @@ The expected rows are selected from the servers, so they do not pass through the
 
 from __future__ import annotations
 
+import gzip
+import lzma
 import random
 import shutil
 import subprocess
@@ -138,6 +140,7 @@ def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(network
         touched |= {network.change_randomly(rng) for _ in range(20)}
         bindings = network.bindings()
         expected = _without_port_status(network.back_up(path))
+        path.write_bytes((bytes, gzip.compress, lzma.compress)[seed % 3](path.read_bytes()))
         touched |= {network.change_randomly(rng) for _ in range(20)}
         network.ctl(NB, "--wait=sb sync")
         assert _without_port_status(network.rows(NB)) != expected

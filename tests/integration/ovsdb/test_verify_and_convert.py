@@ -23,7 +23,9 @@ RETRIED = insert(1, "a"), insert(2, "retried"), insert(3, "retried"), insert(4, 
 
 def verify(path):
     result = ovnswap("verify", "--backup", str(path), "-o", "json")
-    return result.exit_code, [check["verdict"] for check in json.loads(result.stdout)["checks"]]
+    return result.exit_code, [
+        check["verdict"] for check in json.loads(result.stdout)["checks"] if check["id"] == "BACKUP"
+    ]
 
 
 def loaded_rows(path):
@@ -87,7 +89,7 @@ def test_convert_never_overwrites_file(tmp_path):
 
 def test_files_changed_in_transfer_are_refused(tmp_path):
     content = write_backup(tmp_path / "nb", insert(1, "a")).read_bytes()
-    variants = b"", content[:-1], content + b"\n", content.replace(b"\n", b"\r\n"), gzip.compress(content)
+    variants = b"", content[:-1], content + b"\n", content.replace(b"\n", b"\r\n"), gzip.compress(content)[:-1]
     for variant in (*variants, b"\xef\xbb\xbf" + content, content.decode().encode("utf-16")):
         (tmp_path / "nb").write_bytes(variant)
         assert verify(tmp_path / "nb") == (ExitCode.FAILED, ["refused"]), variant

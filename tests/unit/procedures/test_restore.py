@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 import re
 import shutil
@@ -60,10 +59,10 @@ def test_restore_rejects_unusable_file(tmp_path):
     valid = create_backup(tmp_path / "nb.backup")
     truncated = tmp_path / "half.backup"
     truncated.write_bytes(valid.read_bytes()[:-40])
-    packed = tmp_path / "night's.gz"
-    packed.write_bytes(gzip.compress(valid.read_bytes()))
+    packed = tmp_path / "night's.zst"
+    packed.write_bytes(b"\x28\xb5\x2f\xfd")
     cases = {truncated: "is truncated", tmp_path / "none": "No such file", tmp_path: "not a regular"}
-    cases[packed] = r"is compressed -> gunzip -k '.*'\"'\"'s.gz', then"
+    cases[packed] = r"is compressed -> unzstd '.*'\"'\"'s.zst', then"
     for path, pattern in cases.items():
         with pytest.raises(BadInput, match=pattern):
             restore(healthy(3).view(), str(path))

@@ -120,4 +120,14 @@ def test_parser_accepts_only_written_digests_or_names_line(parts: list[bytes]) -
     else:
         assert all(digest.encode() in content for digest in approvals)
         return
-    assert 1 <= int(location.split(":")[1]) <= content.count(b"\n") + 1
+    assert 1 <= int(location.split(":")[1]) <= len(content.splitlines()) + 1
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+def test_parser_reads_every_approval_however_file_was_saved(encoding, line_end):
+    lines = ["# Geprüft", f"{'a' * 16} ticket 1  ", "", f"{'b' * 16} ticket 2"]
+    assert parse_approvals(line_end.join(lines).encode(encoding)) == {
+        "a" * 16: f"{APPROVALS_FILE}:2 (ticket 1)",
+        "b" * 16: f"{APPROVALS_FILE}:4 (ticket 2)",
+    }

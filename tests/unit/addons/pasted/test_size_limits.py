@@ -1,0 +1,34 @@
+"""Oversized YAML is refused before the input is split into commands, which takes most of the parsing time."""
+
+import json
+
+import pytest
+
+from harness.addons.pasted import kube_objects, reader
+from harness.addons.pasted.transcript import Text
+from harness.errors import BadInput
+
+LIMIT = 2000
+
+
+@pytest.fixture(autouse=True)
+def small_limit(monkeypatch):
+    monkeypatch.setattr(kube_objects, "MAX_YAML_SIZE", LIMIT)
+
+
+def list_pods(count):
+    return "$ kubectl get pods -o yaml\napiVersion: v1\nitems:\n" + "- apiVersion: v1\n  kind: Pod\n" * count
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+def test_oversized_yaml_is_refused_before_parsing(monkeypatch, line_end):
+    monkeypatch.delattr(reader, "gather_facts")
+    content = (list_pods(1) + list_pods(100) + "$ date\n").replace("\n", line_end)
+    with pytest.raises(BadInput, match=r"pods\.txt\D+7\b.*-o json"):
+        reader.read_cluster([Text("pods.txt", content)])
+
+
+@pytest.mark.parametrize("content", [list_pods(50) * 3, json.dumps({"items": [list_pods(100)]})], ids=["yaml", "json"])
+def test_limit_ignores_json_and_applies_to_each_command(content):
+    assert len(content) > LIMIT
+    assert kube_objects.check_yaml_size("pods.txt", content) is None
