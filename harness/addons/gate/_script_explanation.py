@@ -1,4 +1,4 @@
-"""Explain the quorum loss in a script's run, in the same form as for a plan. Its commands take the place of steps."""
+"""Explain a quorum loss or a stall in a script's run, as for a plan. Its commands take the place of steps."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from harness.cluster._explanation import Explanation
 from harness.cluster._pod_stops import StopReason
 from harness.cluster.recording import MarkKind, Recording
 from harness.invariants.base import find_violation_time
-from harness.rehearsal.verdict import is_safety_violation
+from harness.rehearsal.verdict import MAX_STALL_SECONDS, is_safety_violation
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import REPORTING_DELAY, describe_pod_stop
 from harness.runner._explain.failure import RECENT_CHANGES, describe_quorum_loss, select_events
+from harness.runner._explain.stalls import find_longest_stall
 
 TRIGGER_SECONDS = 10.0
 """The simulated seconds before a quorum loss within which a stopped pod counts as its trigger."""
@@ -76,6 +77,28 @@ def explain_script_quorum_loss(run: ScriptRun) -> Explanation | None:
         events=select_events(events),
         fix=remedy.text if remedy is not None else "",
     )
+
+
+def explain_script_stall(run: ScriptRun) -> Explanation | None:
+    """Return the explanation of a stall that started when a new member became the leader of nb, or else None."""
+    if run.stall is None:
+        return None
+    stall = find_longest_stall(run.judged.history.without_backoff())
+    if stall.database is not Database.SB:
+        return None
+    elections = [
+        (state.at, lane.node, lane.host)
+        for lane in run.judged.recording.server_timelines
+        for state in lane.states
+        if lane.database is Database.NB and state.role == "leader" and state.at <= stall.start + MAX_STALL_SECONDS
+    ]
+    at, node, host = max(elections, default=(0.0, "", ""))
+    replaced = {stop.node for stop in run.pod_stops if stop.at <= stall.start}
+    has_old_pod = any(stop.reason is StopReason.ROLLOUT and stop.node not in replaced for stop in run.pod_stops)
+    if not node or host in run.first.node_ips or not has_old_pod:
+        return None
+    event = at, f"{node} is the leader of nb, but the NODE_IPS of the old pods does not list it"
+    return Explanation(run.verdict[1][0], events=(event,), fix=remedies.MOVE_NB_LEADER.text)
 
 
 def _find_voters(recording: Recording, database: Database, at: float) -> list[str]:

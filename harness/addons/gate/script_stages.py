@@ -26,7 +26,7 @@ from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._predictions import downgrade_predictions
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
-from harness.addons.gate._script_explanation import explain_script_quorum_loss
+from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
 from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
@@ -384,16 +384,15 @@ class _ScriptRunner:
         return summarize_script_run(case, self._script.run(case, self._settings.should_stop))
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
-        settings, until = self._settings, self._started_at + (self._settings.budget or inf)
+        """Run all ``cases``. The schedule applies the budget, and gives even a slow program a run in each stage."""
+        settings = self._settings
         if not self._results:
             case = next(cases)
             if not self.first.stopped:
                 self._results[case] = self.first
                 yield summarize_script_run(case, self.first)
         pool = settings.pool
-        for case, result in campaign(
-            self._script.run, cases, settings.jobs, settings.should_stop, until, executor=pool
-        ):
+        for case, result in campaign(self._script.run, cases, settings.jobs, settings.should_stop, executor=pool):
             if result is not None and not result.stopped:
                 self._results[case] = result
                 yield summarize_script_run(case, result)
@@ -404,6 +403,8 @@ class _ScriptRunner:
         change = (
             result.suspect_change if case.hits else find_causing_change(self._subject, case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
-        summary = replace(failure.shortest_run, explanation=explain_script_quorum_loss(result))
+        summary = replace(
+            failure.shortest_run, explanation=explain_script_quorum_loss(result) or explain_script_stall(result)
+        )
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)
         return replace(failure, shortest_run=summary, line=change.line, file=change.file, simulated_recording=recording)

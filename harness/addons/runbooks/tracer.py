@@ -425,7 +425,8 @@ class CommandTracer(RunbookInterpreter):
             return changes
         if len(self.records) > MAX_COMMANDS:
             raise _TooManyCommands(f"more than {MAX_COMMANDS} commands")
-        output, seen = tuple(output_line for _, output_line in self._part.output), self.page and not self._is_unattended
+        output = tuple(output_line for _, output_line in self._part.output)
+        seen = self._part.is_output_checked or (self.page and not self._is_unattended)
         if isinstance(parsed, str) and (advice := suggest_stubs([call.name])):
             parsed += f"; {advice}"
         entry = (

@@ -406,7 +406,18 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     context.exit(ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)])
 
 
+def _warn_about_ignored_size(results: Sequence[GateResult], members: int | None) -> None:
+    for result in results:
+        sizes = {variant.members for variant in result.variants}
+        if members and sizes and members not in sizes:
+            print_message(
+                f"warning: --members {members} was not applied, because {result.subject.label} appears to be written "
+                f"for {min(sizes)} members. To test it on a copy of your cluster, use --from FILE"
+            )
+
+
 def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
+    _warn_about_ignored_size(results, options.members)
     # A short pass already has a fixed width.
     folds = options.form == "text" and (options.details or overall_verdict(results) != PASSED)
     write(_format_results(results, [], options.form, details=options.details), options.path, folds=folds)

@@ -74,6 +74,10 @@ UPDATE_CLIENTS_FIRST = Remedy(
     "SetEnv, AwaitClients",
     ADDITION_SECTION,
 )
+MOVE_NB_LEADER = Remedy(
+    "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
+    "cluster/failure-test transfer-leadership whenever it is the leader of nb"
+)
 
 _ADDITION_ORDER = (
     "pause the rollout, label the node, scale up, wait for the new pod, set NODE_IPS, update the clients, and then "

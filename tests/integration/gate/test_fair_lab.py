@@ -5,9 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from bench.pairs import PAIRS_DIR
 from harness import executors
-from harness.addons.gate._script_explanation import explain_script_quorum_loss
-from harness.addons.gate.script_campaign import SCRIPT_REQUEST
+from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
+from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import DATABASES
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -106,3 +108,27 @@ def test_missing_program_in_nested_retry_loop_is_input_error(tmp_path):
     command = ("gate", str(path), "--kube-ovn", "v1.16.2", "--runs", "1", "--jobs", "1")
     assert "--stub team-health" in error_of(ovnswap(*command), BadInput).todo
     assert ovnswap(*command, "--stub", "team-health").exit_code == 0
+
+
+def test_runbook_without_addresses_gets_requested_size(tmp_path):
+    spec, path = replace(SPEC, members=5, spares=1), PAIRS_DIR / "replace_hardware.md"
+    assert infer_program_cluster(path, spec) == spec
+    literal = path.read_text().replace('IPS="$ips"', "IPS=10.7.0.1,10.7.0.2,10.7.0.4")
+    (path := tmp_path / "literal.md").write_text(literal)
+    assert infer_program_cluster(path, spec).members == 3
+
+
+@pytest.mark.slow
+def test_following_fix_removes_stall_of_old_northd(tmp_path):
+    correct, path = (PAIRS_DIR / "add_fifth.sh").read_text(), tmp_path / "add.sh"
+    spec = replace(SPEC, members=4, spares=1)
+
+    def run(text, seed):
+        path.write_text(text)
+        return Script(path, spec.node_names()[4:]).run(Case(SCRIPT_REQUEST, spec, seed=seed))
+
+    careless = correct.replace("$appctl cluster/failure-test transfer-leadership", "true")
+    seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).stall)
+    assert "cluster/failure-test transfer-leadership" in explain_script_stall(stalled).fix
+    assert explain_script_stall(replace(stalled, pod_stops=())) is None
+    assert run(correct, seed).verdict[1] == ()

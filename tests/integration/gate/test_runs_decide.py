@@ -98,3 +98,29 @@ def test_addition_may_set_node_ips_before_it_labels_node():
     scale = "kubectl scale deploy ovn-central --replicas=4\n"
     assert "ENV-BEFORE-SCALE" in analyze(label + addresses + scale)
     assert "ENV-BEFORE-SCALE" not in analyze(addresses + label + scale)
+
+
+@pytest.mark.parametrize(
+    ("between", "after", "is_reported"),
+    [("sleep 15", "nb sb", False), ("true", "nb sb", True), ("sleep 15", "sb", True), ("sleep 15", "nb", True)],
+)
+def test_kicks_can_be_confirmed_together_only_after_delay(between, after, is_reported):
+    commands = ["kubectl ko nb kick <ID>", between, "kubectl ko sb kick <ID>"]
+    commands += [f"kubectl ko {database} status" for database in after.split()]
+    page = "\n".join(["```", *commands, "kubectl label node <node> kube-ovn/role-", "```"])
+    rules = {finding.rule for finding in lint_parsable_parts(page.encode(), "remove.md")}
+    assert ("KICK-UNCONFIRMED" in rules) is is_reported
+
+
+@pytest.mark.slow
+def test_script_gets_run_with_fault_although_budget_has_ended(tmp_path):
+    command = ("gate", "--time-budget", "0.001s", "--jobs", "1", "--replays", "0")
+    assert evaluate(tmp_path, command, REJOIN)[0] == 0
+
+
+@pytest.mark.slow
+def test_gate_warns_if_file_overrides_requested_size(tmp_path):
+    (path := tmp_path / "change.sh").write_text(REMOVAL)
+    for members in "45":
+        result = ovnswap(*COMMANDS[1], str(path), "--kube-ovn", "v1.16.2", "--members", members)
+        assert ("--from" in result.stderr) is (members == "4")

@@ -324,6 +324,10 @@ def infer_program_cluster(
         return spec
     first, requested = inferences[0].spec, {*zip(spec.node_names(), spec.addresses(), strict=True)}
     installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
+    # Without an address or a server ID in the text, the inferred size and addresses are only a guess.
+    is_generic = not first.ids and not clusters.MentionedNodes.from_text(text).addresses
+    if installed and is_generic and spec.members > 3 and {*first.node_names()} <= {*spec.node_names()}:
+        return spec
     if (
         can_use_default
         and installed

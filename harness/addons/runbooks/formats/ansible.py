@@ -65,6 +65,7 @@ _COLLECTION_PREFIX_PATTERN = re.compile(r"(?:ansible\.(?:builtin|legacy)|(?:kube
 _FULL_NAME = re.compile(r"[a-z]\w*\.\w+\.\w+")
 _EXPECTED_KNOWN_MODULE = "a command or a supported Ansible module (see docs/reference/runbook-formats.md)"
 _EXPECTED_NO_CONDITION = "an unconditional task, because ovnswap cannot determine whether this one runs"
+_SIMPLE_UNTIL_PATTERN = re.compile(r"'([^']+)' (not )?in |is (not )?search\('([^']+)'\)")
 _HOST_CONDITION_PATTERN = re.compile(r"inventory_hostname == ['\"]([\w.-]+)['\"]")
 
 
@@ -236,7 +237,16 @@ def _task_commands(item: _YamlMapping, play: _Play) -> Iterator[SourceCommand]:
             filled = re.sub(r"\{\{ *(\w+) *\}\}", lambda match: play.variables.get(match[1], match[0]), command)
             text = _wrap_in_loops(filled, item)
             aside = _EXPECTED_NO_CONDITION if play.condition else ""
-            yield SourceCommand(item.lines[module], text, host=play.hosts, aside=aside, runs_in_own_shell=True)
+            until = str(item.get("until", ""))
+            is_checked = "stdout" in until and not _SIMPLE_UNTIL_PATTERN.search(until)
+            yield SourceCommand(
+                item.lines[module],
+                text,
+                host=play.hosts,
+                aside=aside,
+                runs_in_own_shell=True,
+                is_output_checked=is_checked,
+            )
 
 
 def _unsupported_entry(item: _YamlMapping, name: str, expected: str) -> SourceCommand:
@@ -311,7 +321,7 @@ def _module_to_command(module: str, arguments: Mapping[str, Any]) -> str | None:
 
 def _wrap_in_loops(text: str, item: _YamlMapping) -> str:
     """Wrap the command ``text`` in shell loops that implement the task's ``until`` and ``loop`` or ``with_...``."""
-    condition = re.search(r"'([^']+)' (not )?in |is (not )?search\('([^']+)'\)", str(item.get("until", "")))
+    condition = _SIMPLE_UNTIL_PATTERN.search(str(item.get("until", "")))
     if condition:
         word, gone = condition[1] or condition[4], condition[2] or condition[3]
         text = f"{'while' if gone else 'until'} {text} | grep -q {shlex.quote(word)}; do sleep 5; done"

@@ -47,6 +47,7 @@ class SourceCommand:
         runs_in_own_shell: Whether a tool such as Ansible runs the command in a separate shell. No operator reads the
             output of such a command.
         mentioned_hosts: The machines named in the preceding text (see :mod:`.host_hints`).
+        is_output_checked: Whether a tool repeats the command until its output meets a condition outside ``text``.
     """
 
     line: int
@@ -57,6 +58,7 @@ class SourceCommand:
     runs_in_own_shell: bool = False
     mentioned_hosts: str = ""
     output: list[tuple[int, str]] = field(default_factory=list)
+    is_output_checked: bool = False
 
 
 @dataclass(frozen=True, slots=True)

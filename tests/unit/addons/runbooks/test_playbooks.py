@@ -152,3 +152,9 @@ def test_nested_and_recursive_yaml_aliases_are_not_expanded() -> None:
     bomb = "".join(f"  x{n}: &x{n} [{', '.join([f'*x{n - 1}'] * 9)}]\n" for n in range(1, 12))
     assert command_verbs(f"- hosts: a\n  x0: &x0 [b]\n{bomb}  tasks: *x11\n") == ["?"]
     assert command_verbs("- hosts: a\n  tasks: &a [*a]\n") == ["?"]
+
+
+@pytest.mark.parametrize(("condition", "is_confirmed"), [("nb.stdout.count(' at ') == 2", True), ("nb.rc == 0", False)])
+def test_until_confirms_kick_only_if_it_reads_output(condition: str, is_confirmed: bool) -> None:
+    _, rules = lint_playbook(REMOVE_PLAYBOOK.replace("'10.9.0.17' not in nb.stdout", condition))
+    assert ("KICK-UNCONFIRMED" not in rules) is is_confirmed
