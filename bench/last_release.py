@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-RELEASE = "ea76eb52"
+RELEASE = "c5d3f6db"
 GIT = ("git", "-C", str(Path(__file__).parents[1]))
 
 

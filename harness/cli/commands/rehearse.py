@@ -46,7 +46,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
 from harness.operations.replan import rehearsal_advice
-from harness.procedures.plan import Plan, load
+from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
@@ -555,7 +555,12 @@ def _run_once(
     event_log[-1:-1] = [f"{'':11}{line}" for line in format_run_restarts(summary.switch_restarts)]
     if summary.has_failed:
         event_log += ["", *explanation_lines(summary)]
-    fields = summary_data(summary, replay_arguments) | {"ovsBug": ovs_bug or None}
+    fields = {
+        "apiVersion": API_VERSION,
+        "kind": "RehearsalRun",
+        **summary_data(summary, replay_arguments),
+        "ovsBug": ovs_bug or None,
+    }
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
     if summary.stall_explanation is not None and has_unaccepted_stall(summary):

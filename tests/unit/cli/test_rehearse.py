@@ -234,3 +234,9 @@ def test_rehearse_notes_unused_schedule_entry() -> None:
     result = ovnswap(*REMOVE, "--replay-schedule", "tape/1; happy; no such choice#1=1")
     assert result.exit_code == 0
     assert any(mentions(note, "schedule", "no such choice#1") for note in labeled(result.stderr, "note"))
+
+
+def test_json_of_single_run_has_api_version_and_kind() -> None:
+    result = ovnswap("rehearse", "remove", "kube-ovn-control-plane3", "--no-faults", "-o", "json")
+    report = json.loads(result.stdout)
+    assert (report["apiVersion"], report["kind"]) == ("ovnswap/v1", "RehearsalRun")
