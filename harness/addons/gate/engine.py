@@ -74,6 +74,7 @@ class GateSettings:
 
     Attributes:
         budget: The time limit for all stages in seconds, or None for no limit.
+        is_budget_strict: If false, a slow program gets a run on each release and in each stage despite the budget.
         runs: The limit on the number of runs. The first runs of all releases count as one.
         corpus: The known failures whose scenarios are tested.
         max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
@@ -98,6 +99,7 @@ class GateSettings:
     selection: CaseSelection = ALL_CASES
     pool: Executor | None = None
     on_first_failure: Callable[[int, RunSummary], None] = lambda number, run: None
+    is_budget_strict: bool = True
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.

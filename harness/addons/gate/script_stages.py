@@ -384,15 +384,17 @@ class _ScriptRunner:
         return summarize_script_run(case, self._script.run(case, self._settings.should_stop))
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
-        """Run all ``cases``. The schedule applies the budget, and gives even a slow program a run in each stage."""
         settings = self._settings
+        until = self._started_at + (settings.budget or inf) if settings.is_budget_strict else inf
         if not self._results:
             case = next(cases)
             if not self.first.stopped:
                 self._results[case] = self.first
                 yield summarize_script_run(case, self.first)
         pool = settings.pool
-        for case, result in campaign(self._script.run, cases, settings.jobs, settings.should_stop, executor=pool):
+        for case, result in campaign(
+            self._script.run, cases, settings.jobs, settings.should_stop, until, executor=pool
+        ):
             if result is not None and not result.stopped:
                 self._results[case] = result
                 yield summarize_script_run(case, result)

@@ -430,6 +430,7 @@ def _build_settings(options: GateOptions) -> GateSettings:
         budget=options.budget_seconds(
             DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET
         ),
+        is_budget_strict=bool(options.time_budget),
         runs=options.runs,
         jobs=options.jobs or os.cpu_count() or 1,
         profiles=options.profiles,

@@ -113,9 +113,11 @@ def test_kicks_can_be_confirmed_together_only_after_delay(between, after, is_rep
 
 
 @pytest.mark.slow
-def test_script_gets_run_with_fault_although_budget_has_ended(tmp_path):
-    command = ("gate", "--time-budget", "0.001s", "--jobs", "1", "--replays", "0")
+def test_slow_script_exceeds_only_default_budget_to_get_run_with_fault(tmp_path, monkeypatch):
+    monkeypatch.setattr("harness.cli.commands.gate.DEFAULT_BUDGET", "0.001s")
+    command = ("gate", "--jobs", "1", "--replays", "0")
     assert evaluate(tmp_path, command, REJOIN)[0] == 0
+    assert evaluate(tmp_path, (*command, "--time-budget", "0.001s"), REJOIN)[0] == 7
 
 
 @pytest.mark.slow
