@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 
 from harness.cluster import DATABASES
-from harness.cluster._compression import OVSDB_MAGIC, read_beginning
+from harness.cluster._compression import OVSDB_MAGIC, detect_compression, read_beginning
 from harness.errors import BadInput
 from harness.operations.backup_store import LOCK_FILE
 
@@ -48,6 +48,8 @@ def _find_skip_reason(path: Path) -> str:
         beginning = read_beginning(path)
     except (BadInput, OSError):
         return ""  # The verification reports this error.
+    if not beginning and detect_compression(path):
+        return ""  # A failed backup that was piped to gzip leaves such a file.
     if not beginning.startswith(OVSDB_MAGIC):
         return "not an OVSDB file" if beginning else "empty file"
     try:

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from harness.cli import suggestions as same_cluster
+from harness.cli._restore_exports import check_restore_export
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
@@ -82,6 +83,8 @@ def _plan(
     with refusing_collected_state(snapshot, request):
         new_plan = _create_plan(request, snapshot, source)
     new_plan = add_start_checks(request, new_plan, snapshot.view, (snapshot.files or {}).get)
+    if commands or form in ("sh", "md"):
+        check_restore_export(new_plan)
     if source.lab_description:
         new_plan = replace_fields(new_plan, lab=source.spec().versions)
     else:

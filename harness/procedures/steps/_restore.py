@@ -177,9 +177,12 @@ class CompareBackup(Step):
         table = "NB_Global" if self.database is Database.NB else "SB_Global"
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
         current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
-        current = with_comment(current, "check that this value matches the backup", CommentKind.INSTRUCTION)
-        commands, plain = _build_decompression(self.file)
-        return *commands, f"ovsdb-tool query {plain} {word(query)}", current
+        decompression, plain = _build_decompression(self.file)
+        commands = [f"ovsdb-tool query {plain} {word(query)}", current]
+        if decompression:  # The step must fail if the decompressed file is incomplete.
+            commands = [" && ".join([*decompression, *commands])]
+        commands[-1] = with_comment(commands[-1], "check that this value matches the backup", CommentKind.INSTRUCTION)
+        return tuple(commands)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.leader(self.database) is None:

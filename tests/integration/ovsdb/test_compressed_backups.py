@@ -1,5 +1,6 @@
 """Verify, convert and plan the restore of backups as people store them, with the real gzip, xz and ovsdb-tool."""
 
+import gzip
 import json
 import os
 import shlex
@@ -73,7 +74,13 @@ def test_verify_lists_every_skipped_path(tmp_path):
 
 @pytest.mark.parametrize(
     ("name", "content"),
-    [("ovnsb_db.7.backup.gz", b""), ("ovnnb_db.db.zst", b"\x28\xb5\x2f\xfd"), ("x", b"\x1f\x8b"), ("y", b"OVSDB JS")],
+    [
+        ("ovnsb_db.7.backup.gz", b""),
+        ("ovnnb_db.db.zst", b"\x28\xb5\x2f\xfd"),
+        ("x", b"\x1f\x8b"),
+        ("y", b"OVSDB JS"),
+        ("z", gzip.compress(b"", mtime=0)),
+    ],
 )
 def test_verify_fails_for_unreadable_file_that_may_be_backup(tmp_path, name, content):
     write_backup(tmp_path / "north")
@@ -126,11 +133,24 @@ def test_printed_commands_restore_decompressed_content(tmp_path, program, offlin
     view, path = healthy(3).view(), create_backup(tmp_path / "it's $(north)")
     original = path.read_bytes()
     plan = restore(view, str(compress(program, path)), offline=offline)
-    assert b"0a:1b:2c" in subprocess.check_output(["sh", "-ec", "\n".join(plan.steps[0].commands(view)[:-1])])
+    compare = ["sh", "-c", "\n".join(["kubectl() { :; }", *plan.steps[0].commands(view)])]
+    assert b"0a:1b:2c" in subprocess.check_output(compare)
     step = next(step for step in plan.steps if isinstance(step, RestoreBackup | StageBackup))
     script = "kubectl() { cat; }; sh() { cat; }\n" + step.commands(view)[0]
     assert subprocess.check_output(["sh", "-ec", script]) == original
     assert [file.stat().st_mode & 0o777 for file in tmp_path.glob("*.decompressed")] == [0o600]
+    os.truncate(step.file, os.path.getsize(step.file) - 4)
+    assert subprocess.run(compare, capture_output=True, check=False).returncode != 0
+
+
+def test_export_requires_suffix_and_warns_about_online_method(tmp_path):
+    path = compress("gzip", create_backup(tmp_path / "north"))
+    for options in ((), ("--offline",)):
+        result = ovnswap("plan", "restore", str(path), "-o", "sh", *options)
+        assert (result.exit_code, "--offline" in result.stderr) == (0, not options)
+    path = path.rename(tmp_path / "north.bak")
+    assert ovnswap("plan", "restore", str(path)).exit_code == 0
+    assert "ovnswap convert" in error_of(ovnswap("plan", "restore", str(path), "-o", "sh"), BadInput).todo
 
 
 def test_compression_changes_neither_checksum_nor_outage_estimate(tmp_path, monkeypatch):
