@@ -442,6 +442,10 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         else:
             subject.base = with_installation_settings(inferred.spec, DEFAULT_SPEC)
             subject.example_cluster = inferred if inferred.spec.nodes and not file.member_counts else None
+            size = inferred.spec.members
+            if inferred.spec.nodes and size >= 5 and file.member_counts in ((), (size,)):
+                # The runbook may rely on tolerating two failures, so it must not be scaled down to three members.
+                subject.example_cluster, subject.member_counts = inferred, (size,)
         subject.is_cluster_specific = bool(subject.node)
         if subject.is_cluster_specific and subject.node not in subject.base.node_names():
             seen = (

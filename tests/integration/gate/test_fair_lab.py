@@ -9,6 +9,7 @@ from bench.pairs import PAIRS_DIR
 from harness import executors
 from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.addons.gate.subject import subjects_from_file
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import DATABASES
@@ -132,3 +133,12 @@ def test_following_fix_removes_stall_of_old_northd(tmp_path):
     assert "cluster/failure-test transfer-leadership" in explain_script_stall(stalled).fix
     assert explain_script_stall(replace(stalled, pod_stops=())) is None
     assert run(correct, seed).verdict[1] == ()
+
+
+@pytest.mark.parametrize(("members", "sizes"), [(3, {3, 5}), (5, {5})])
+def test_runbook_that_lists_five_members_is_not_scaled_down(members, sizes):
+    pods = [f"ovn-central-5d8f7c9b64-bcdf{n} 1/1 Running 0 9d 10.4.0.{n} net{n} <none> <none>" for n in range(2, 7)]
+    commands = [f"$ {K} get pod -o wide", *pods[:members], "$ kubectl ko nb kick <ID>", "$ kubectl ko sb kick <ID>"]
+    commands += ["$ kubectl label node net3 kube-ovn/role-", f"$ {K} scale deploy ovn-central --replicas={members - 1}"]
+    (subject,) = subjects_from_file("\n".join(["```console", *commands, "```"]).encode(), "remove.md")
+    assert {variant.members for variant in subject.select_clusters()} == sizes
