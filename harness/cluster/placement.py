@@ -44,7 +44,7 @@ def dedicated_label_advice(view: ClusterView) -> str:
     """
     members = [word(node.name) for node in view.labelled() if node.address in view.node_ips]
     return (
-        f"switch {CENTRAL} to a dedicated label first: (1) kubectl label node {' '.join(members)} {OWN_LABEL}; (2) set "
+        f"switch {CENTRAL} to a dedicated label first: kubectl label node {' '.join(members)} {OWN_LABEL}; then set "
         f"MASTER_NODES_LABEL (masterNodesLabels in chart v2) to {OWN_LABEL} in the values of Kube-OVN's chart, "
         "because Argo CD and Flux would revert a direct patch"
     )

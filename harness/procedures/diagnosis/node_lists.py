@@ -203,7 +203,7 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
         steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale if grows else Label)]
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
         return ()
-    return tuple(line for step, _ in steps for line in _format_commands(view, step))
+    return tuple(line for step, _ in steps for line in step.commands(view))
 
 
 def _find_staying_hosts(view: ClusterView) -> set[str]:
@@ -249,10 +249,3 @@ def _find_nodes_joining_without_quorum(view: ClusterView) -> set[str]:
         if view.leader(database) is not None or (members and len(running) >= majority(len(members))):
             return set()
     return {node for database in DATABASES for node, status in view.statuses(database) if health.is_joining(status)}
-
-
-def _format_commands(view: ClusterView, step: Step) -> list[str]:
-    # kubectl label needs --overwrite on the nodes that already have the label with a different value.
-    labelled = [node.name for node in view.nodes if view.label[0] in node.labels]
-    suffix = " --overwrite" if isinstance(step, Label) and step.node in labelled else ""
-    return [f"{line}{suffix}" for line in step.commands(view)]

@@ -108,8 +108,29 @@ def check_reserved_label(view: ClusterView, plan: Plan) -> list[Check]:
 
     The platform restores such a label, so a member's pod could later be scheduled onto the removed node. Refuse to
     start such a removal. If it has already started, only warn, because an incomplete removal leaves the cluster less
-    fault tolerant. Also warn when the plan adds the label to a node.
+    fault tolerant. Also warn when the plan adds the label to a node, or overwrites its value (``label-in-use``).
     """
+    return [*_check_platform_label(view, plan), *_check_overwritten_labels(view, plan)]
+
+
+def _check_overwritten_labels(view: ClusterView, plan: Plan) -> list[Check]:
+    """Warn about each node on which the plan replaces another value of ovn-central's label."""
+    key, value = view.label
+    names = {step.node for step in plan.steps if isinstance(step, Label) and step.key == key}
+    checks = []
+    for node in view.nodes:
+        if node.name not in names or node.labels.get(key, value) == value:
+            continue
+        seen = f"{node.name} already has the label {key}={node.labels[key]}, which the plan changes to {key}={value}"
+        why = "another tool may select nodes by this label, or restore its old value"
+        todo = "check that no workload or installer depends on the old value"
+        if f"{key}={value}" != placement.OWN_LABEL:
+            todo += f"; or {placement.dedicated_label_advice(view)}"
+        checks.append(Check("label-in-use", WARN, seen, why, todo, hosts=(node.address,)))
+    return checks
+
+
+def _check_platform_label(view: ClusterView, plan: Plan) -> list[Check]:
     key = view.label[0]
     if not placement.is_reserved(key):
         return []
@@ -123,8 +144,8 @@ def check_reserved_label(view: ClusterView, plan: Plan) -> list[Check]:
         seen = f"{CENTRAL} selects nodes by {key}, which Talos, k3s and other platforms would restore on {name}"
         why = "a member's pod could later be scheduled on that node, where it cannot start"
         todo = (
-            f"{placement.dedicated_label_advice(view)}; or also delete the Node: "
-            f"{_suggest_node_deletion(view, plan.old, plan.new)}"
+            f"remove {name} from Kubernetes too: {_suggest_node_deletion(view, plan.old, plan.new)}; "
+            f"or, to keep that node, {placement.dedicated_label_advice(view)}"
         )
         return [Check("platform-label", WARN if has_started else REFUSED, seen, why, todo, hosts=(host,))]
     new = [node for node in newly_labelled if (existing := view.node(node)) is not None and key not in existing.labels]
@@ -132,7 +153,8 @@ def check_reserved_label(view: ClusterView, plan: Plan) -> list[Check]:
         return []
     seen = f"the plan labels {new[0]} with {key}, which {CENTRAL} uses to select nodes"
     why = "other components also use this label"
-    return [Check("platform-label", WARN, seen, why, placement.dedicated_label_advice(view))]
+    todo = f"choose a node to which the platform has given this label; or {placement.dedicated_label_advice(view)}"
+    return [Check("platform-label", WARN, seen, why, todo)]
 
 
 def _suggest_node_deletion(view: ClusterView, old: Target, new: Target | None) -> str:

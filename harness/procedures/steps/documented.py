@@ -185,7 +185,10 @@ class Label(Step):
         return _format_label_title(self)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}",)
+        command = f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}"
+        node = view.node(self.node)
+        has_other_value = node is not None and node.labels.get(self.key, self.value) != self.value
+        return (f"{command} --overwrite" if has_other_value else command,)
 
     def undo(self, view: ClusterView) -> str:
         return Unlabel(self.node, self.key).commands(view)[0]
@@ -202,7 +205,7 @@ class Label(Step):
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         if self.key != now.label[0]:  # The script's function sets only ovn-central's label.
-            return f"{self.commands(now)[0]} --overwrite"
+            return f"{self.commands(now)[0].removesuffix(' --overwrite')} --overwrite"
         nodes = dict.fromkeys((*(word(node.name) for node in now.labelled()), word(self.node)))
         return f"set_label {word(self.node)} {' '.join(nodes)}"
 
