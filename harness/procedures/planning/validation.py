@@ -16,7 +16,7 @@ from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
-from harness.procedures.steps import ClearFiles, KeepPodForLast, Label, Unlabel
+from harness.procedures.steps import ClearFiles, ForgetNode, KeepPodForLast, Label, Unlabel
 from harness.util.quoting import word
 
 MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
@@ -107,8 +107,10 @@ def check_reserved_label(view: ClusterView, plan: Plan) -> list[Check]:
     """Check whether ovn-central selects its nodes by a label that Kubernetes reserves (``platform-label``).
 
     The platform restores such a label, so a member's pod could later be scheduled onto the removed node. Refuse to
-    start such a removal. If it has already started, only warn, because an incomplete removal leaves the cluster less
-    fault tolerant. Also warn when the plan adds the label to a node, or overwrites its value (``label-in-use``).
+    start such a removal, unless it also deletes the Node. If it has already started, only warn, because an incomplete
+    removal leaves the cluster less fault tolerant.
+
+    Also warn when the plan adds the label to a node, or overwrites its value (``label-in-use``).
     """
     return [*_check_platform_label(view, plan), *_check_overwritten_labels(view, plan)]
 
@@ -135,9 +137,8 @@ def _check_platform_label(view: ClusterView, plan: Plan) -> list[Check]:
     if not placement.is_reserved(key):
         return []
     newly_labelled = [step.node for step in plan.steps if isinstance(step, Label)]
-    if plan.old is not None and any(
-        isinstance(step, Unlabel) and step.node not in newly_labelled for step in plan.steps
-    ):
+    exempt = {*newly_labelled, *(step.node for step in plan.steps if isinstance(step, ForgetNode))}
+    if plan.old is not None and any(isinstance(step, Unlabel) and step.node not in exempt for step in plan.steps):
         name, host = plan.old.node, plan.old.address
         members = [health.member_hosts(view, database) for database in DATABASES]
         has_started = host not in view.node_ips or any(hosts and host not in hosts for hosts in members)

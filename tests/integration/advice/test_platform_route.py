@@ -15,7 +15,7 @@ from harness.errors import ExitCode
 from tests.support.messages import mentions
 from tests.support.truth.advice_follower import parse_command
 from tests.support.truth.console import run_command
-from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
+from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Lock
 from tests.support.truth.plan_executor import Watch
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,8 @@ def test_first_route_replaces_node_although_platform_restores_label(
     lab, restorations = environment.lab, []
     lab.label_node(D, *lab.spec.label)
     lab.client().start(sparing=True)
-    watch = Watch(lab)
+    watch, steps = Watch(lab), [""]
+    monkeypatch.setattr(Lock, "current_step", property(lambda _: steps[-1], lambda _, step: steps.append(step)))
 
     def act_as_platform_and_operator() -> None:
         """Restore the label, and do the manual tasks for which the removal waits."""
@@ -54,7 +55,7 @@ def test_first_route_replaces_node_although_platform_restores_label(
         if ROLE not in node.labels:
             restorations.append(lab.now())
             lab.label_node(A, *lab.spec.label)
-        step = environment.runs[-1].step if environment.runs else ""
+        step = steps[-1]
         if "drain" in step:
             lab.cordon(A, True)
         elif "stop and clean" in step and node.ready:
@@ -65,7 +66,7 @@ def test_first_route_replaces_node_although_platform_restores_label(
     lab.watches.append(act_as_platform_and_operator)
     refusal = environment.run_cli("plan", "replace", A, "--with", D)
     assert refusal.code == ExitCode.REFUSED
-    first_route = refusal.out.partition("platform-label")[2].partition("kubectl label")[0]
+    first_route = refusal.err.partition("platform-label")[2].partition("kubectl label")[0]
     commands = [parse_command(first_route[match.start() :]) for match in re.finditer("ovnswap plan", first_route)]
     assert [command[2] for command in commands] == ["add", "remove"]
     for command in commands:
@@ -94,8 +95,8 @@ def test_plan_and_check_warn_only_if_new_node_has_another_label_value(
         result = environment.run_cli(command, "replace", C, "--with", D)
         assert result.code == ExitCode.OK
         assert mentions(result.out, "label-in-use") == mentions(result.out, f"{key}={value}") == (value is not None)
-    steps = json.loads(environment.run_cli("plan", "add", D, "-o", "json").out)["steps"]
-    (line,) = (line for step in steps for line in step["commands"] if line.startswith("kubectl label"))
+    printed = environment.run_cli("plan", "add", D, "--commands").out.replace("\\\n", "")
+    (line,) = re.findall(rf"kubectl label node {D} .*", printed)
     assert ("--overwrite" in line) == (value is not None)
     assert run_command(environment.lab, line).code == 0
 
