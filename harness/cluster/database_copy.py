@@ -90,10 +90,10 @@ def all_copies(view: ClusterView, files: Mapping[str, NodeFiles]) -> tuple[Datab
 
 
 def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
-    """Return a copy of ``view`` that lists the backups created by ``runs``, and has their unfinished run."""
+    """Return a copy of ``view`` that has ``runs``, the backups that they created, and their unfinished run."""
     paths = [(run, path, db) for run in reversed(runs) for path in run.backups for db in DATABASES if db.file in path]
     backups = (DatabaseCopy(db, f"{run.host}:{path}", "", "", 0, 0, 0, (), run.began) for run, path, db in paths)
-    return replace(view, backups=tuple(backups), unfinished_run=unfinished(runs))
+    return replace(view, backups=tuple(backups), runs=tuple(runs), unfinished_run=unfinished(runs))
 
 
 def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:

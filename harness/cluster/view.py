@@ -475,6 +475,7 @@ class ClusterView:
         certificates: The expiry dates of the TLS certificates that were read.
         chains: The results of verifying each member's certificate against its CA bundle.
         accepted: The findings whose risk the operator has accepted.
+        runs: The recorded runs, oldest first, if the run records were read.
         unfinished_run: The recorded run that can be resumed, if the run records were read.
         has_final_steps: Whether an unfinished run may have steps left after the members are final. The guarded
             procedure then returns a plan instead of raising ``NothingToDo``.
@@ -500,6 +501,7 @@ class ClusterView:
     certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)
     chains: tuple[ChainCheck, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     accepted: tuple[Acceptance, ...] = field(default=(), repr=False, compare=False, kw_only=True)
+    runs: tuple[RunRecord, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)
     has_final_steps: bool = field(default=False, repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(

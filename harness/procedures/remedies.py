@@ -27,6 +27,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands, node_lists
 from harness.procedures.diagnosis._failing_pods import explain_failure
+from harness.procedures.diagnosis._reverted_advice import advise_on_reverted_change
 from harness.procedures.diagnosis.conditions import access, stale_input
 from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
 from harness.procedures.plan import Plan, find_write_clients
@@ -70,6 +71,7 @@ def diagnose(
     """
     finder = RemedyFinder(view, (files or {}).get, begun=begun)
     findings = [finder.add_remedy(check) for check in diagnosis.findings(view, files)]
+    findings = advise_on_reverted_change(view, files or {}, findings)
     requests = [(check, request) for check in findings if (request := find_tag(check.todo, OutputRequest))]
     commands = tuple(dict.fromkeys(line for check, _ in requests for line in check.commands))
     if len(commands) > 1:  # List all commands under the first finding, so that the user pastes output only once.

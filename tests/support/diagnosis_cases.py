@@ -23,6 +23,7 @@ from harness.cluster._log_lines import Message, Severity, Subject, parse_log_lin
 from harness.cluster.addresses import raft_address
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.status_precedence import RESTARTED_EMPTY
 from harness.cluster.symptoms import Symptom, SymptomKind
@@ -387,7 +388,15 @@ def unreadable(state: FileState) -> Situation:
     return view, {node: NodeFiles(node, None, problems=(FileProblem("", state, "exit code 137"),)) for node in files}
 
 
+def after_addition(listed: int) -> Situation:
+    """Return a cluster to which a finished run added D, with the first ``listed`` members in NODE_IPS."""
+    cluster = healthy(4)
+    cluster.set_env("ovn-central", "NODE_IPS", ",".join(cluster.view().node_ips[:listed]))
+    return replace(cluster.view(), runs=(RunRecord("1", "add", D, state=DONE),)), {}
+
+
 POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
+    "old-configuration": lambda: after_addition(3),
     "LAST-COPY": lambda: with_disconnected_server(650),
     "changed-since": lambda: with_trailing_command("nb", "the pods"),
     "majority-lost": lambda: situation(with_last_contact(healthy(3).kill(B).kill(C), A, **TWO_DOWN)),
@@ -486,6 +495,7 @@ def unlisted() -> Situation:
 
 
 SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
+    "old-configuration": (lambda: after_addition(4), ""),
     "LAST-COPY": (lambda: with_disconnected_server(480), "ALIVE"),
     "changed-since": (with_trailing_command, "not-understood"),
     "majority-lost": (

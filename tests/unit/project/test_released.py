@@ -140,7 +140,8 @@ SCENARIOS = [
     (commit, path)
     for commit in RELEASES
     for path in read_scenarios(commit)
-    if path.startswith("scenarios/test_") and path != "scenarios/test_corpus.py"  # The corpus tests the project itself.
+    # These two test the project itself, with internal modules.
+    if path.startswith("scenarios/test_") and not path.endswith(("/test_corpus.py", "/test_installer_rerun.py"))
 ]
 CORRECTED_SCENARIO = "scenarios/test_remove.py::test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes"
 """Released versions of this scenario expect a refusal that was caused by unlabeling the old node too early."""

@@ -8,6 +8,7 @@ from harness.procedures.diagnosis import _upgrades
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
+    _old_configuration,
     _wrong_values,
     access,
     installation,
@@ -28,6 +29,7 @@ CATALOGUE: tuple[Condition, ...] = (
     _wrong_values.detect_unexplained_state,
     _wrong_values.detect_invalid_node_ips,
     access.detect_exec_failure,
+    _old_configuration.detect_old_configuration,
     *(
         outside.detect_last_copy,
         between.detect_outdated_input,

@@ -44,7 +44,8 @@ def test_healthy_cluster_has_no_findings(members: int) -> None:
 @pytest.mark.parametrize("name", BY_ID)
 def test_each_unhealthy_condition_produces_only_its_own_finding(name: str) -> None:
     checks = findings(name)
-    others = {"DRIFT"} if name == "HALFWAY" else set()  # An incomplete change also causes drift.
+    # An incomplete or reverted change also causes drift.
+    others = {"HALFWAY", "DRIFT"} if name in ("HALFWAY", "old-configuration") else set()
     assert {check.id for check in checks} == {name, *others}, [check.seen for check in checks]
     for check in (finding for finding in checks if finding.id == name):
         assert (check.verdict == REFUSED) == BY_ID[name].blocks_plans
