@@ -36,6 +36,7 @@ from harness.operations.history import (
 )
 from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
+from harness.procedures._installer_notes import describe_finished_run
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
@@ -149,6 +150,8 @@ def _report_final_members(
 ) -> ChangeResult:
     notify(f"{'the members need no change' if record.pending_steps else 'nothing to do'}: {done.seen}")
     locked.restore_election_timers()
+    for task in describe_finished_run(locked.executor.view(), record):
+        notify(f"next: {task}")
     return ChangeResult(ResultKind.NOTHING_TO_DO)
 
 

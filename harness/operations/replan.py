@@ -8,6 +8,7 @@ from pathlib import Path
 from harness.cluster import ClusterView
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
 from harness.operations._start_checks import add_start_checks
+from harness.procedures._installer_notes import add_installer_notes
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import check_not_stale
 from harness.procedures.planning.saved_plans import reuse_saved_plan
@@ -67,7 +68,7 @@ def replan(
         raise PlanStale(error.seen, why=why, todo=error.todo) from None
     if saved_plan is not None and request.function is None and is_python_procedure(saved_plan.procedure):
         check_not_stale(saved_plan, build_reference_plan(request, view, inspect_files), view)
-    plan = plan if saved_plan is None else reuse_saved_plan(saved_plan, plan, view)
+    plan = plan if saved_plan is None else add_installer_notes(view, reuse_saved_plan(saved_plan, plan, view))
     if saved_plan is not None and plan.digest != saved_plan.digest:
         raise PlanStale(
             f"the saved plan (digest {saved_plan.digest}) does not match the plan for the cluster's current state "

@@ -6,7 +6,7 @@ import math
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView, Database, northd_probe
-from harness.cluster.gitops import describe_suspension
+from harness.procedures._installer_notes import add_installer_notes
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import StopCentral
@@ -33,7 +33,7 @@ def add_stop_notes(view: ClusterView, plan: Plan) -> Plan:
     if not any(isinstance(step, StopCentral) for step in plan.steps):
         return plan
     central = lookup.require_central(view)
-    notes = [f"the run stops if {CENTRAL} is scaled up during the outage, so first {describe_suspension(central)}"]
+    notes = []
     configured = northd_probe.parse_interval(central.env.get("OVN_NORTHD_PROBE_INTERVAL", ""))
     if configured is None:
         configured = northd_probe.DEFAULT_INTERVAL_MS
@@ -44,4 +44,4 @@ def add_stop_notes(view: ClusterView, plan: Plan) -> Plan:
             f"the restart resets ovn-northd's probe interval to {configured} ms, which can be too short for a large "
             f"database. {condition} it again afterwards: kubectl ko nbctl set {northd_probe.OPTION}={current}"
         )
-    return replace(plan, notes=(*plan.notes, *notes))
+    return add_installer_notes(view, replace(plan, notes=(*plan.notes, *notes)))

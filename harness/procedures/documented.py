@@ -11,6 +11,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import steps
+from harness.procedures._installer_notes import add_installer_notes
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.repair import assess_damage
@@ -40,7 +41,7 @@ def remove(view: ClusterView, name: str) -> Plan:
     ]
     plan_steps += _build_address_steps(after)
     plan_steps.append(steps.RemoveDirectory(node.name, view.directory))
-    return Plan(
+    plan = Plan(
         ProcedureName.DOCUMENTED,
         PlanVerb.REMOVE,
         lookup.to_target(node),
@@ -48,6 +49,7 @@ def remove(view: ClusterView, name: str) -> Plan:
         tuple(plan_steps),
         order="follows the Kube-OVN documentation: kick, then scale down",
     )
+    return add_installer_notes(view, plan)
 
 
 def add(view: ClusterView, name: str) -> Plan:
@@ -58,7 +60,7 @@ def add(view: ClusterView, name: str) -> Plan:
     node = _find_new_node(view, name)
     replicas, before = lookup.require_central(view).replicas, lookup.read_node_ips(view)
     order = "follows the Kube-OVN documentation: scale up, then update NODE_IPS"
-    return Plan(
+    plan = Plan(
         ProcedureName.DOCUMENTED,
         PlanVerb.ADD,
         None,
@@ -66,6 +68,7 @@ def add(view: ClusterView, name: str) -> Plan:
         _build_online_steps(view, node, before, replicas + 1),
         order,
     )
+    return add_installer_notes(view, plan)
 
 
 def replace(view: ClusterView, old: str, new: str) -> Plan:
@@ -82,7 +85,8 @@ def replace(view: ClusterView, old: str, new: str) -> Plan:
         "follows the Kube-OVN documentation, which has no replacement procedure: remove the old node, then add the "
         "new one"
     )
-    return Plan(ProcedureName.DOCUMENTED, PlanVerb.REPLACE, removal.old, lookup.to_target(node), plan_steps, order)
+    plan = Plan(ProcedureName.DOCUMENTED, PlanVerb.REPLACE, removal.old, lookup.to_target(node), plan_steps, order)
+    return add_installer_notes(view, plan)
 
 
 def repair(view: ClusterView, name: str) -> Plan:
@@ -132,7 +136,8 @@ def recover(view: ClusterView) -> Plan:
     order = (
         "follows the Kube-OVN documentation: stop ovn-central, convert the files, move the old ones away, then restart"
     )
-    return Plan(ProcedureName.DOCUMENTED, PlanVerb.RECOVER, None, lookup.to_target(first), tuple(plan_steps), order)
+    plan = Plan(ProcedureName.DOCUMENTED, PlanVerb.RECOVER, None, lookup.to_target(first), tuple(plan_steps), order)
+    return add_installer_notes(view, plan)
 
 
 def _find_new_node(view: ClusterView, name: str) -> Node:

@@ -17,7 +17,6 @@ from harness.cluster import (
     Fact,
     Node,
     Pod,
-    gitops,
     health,
     nb_leader,
     placement,
@@ -112,9 +111,9 @@ def _select_relevant(view: ClusterView, options: PlanOptions) -> ClusterView:
 
 
 def _build_validated_plan(view: ClusterView, old: Node | None, new: Node | None, options: PlanOptions) -> Plan:
-    """Build the plan, and add its notes and preflight checks."""
+    """Build the plan, and add its preflight checks."""
     reconciled = _find_inconsistent_hosts(view, old, options.looked) if options.mend else frozenset()
-    plan = _add_external_notes(view, _build_change_plan(view, old, new, options, reconciled))
+    plan = _build_change_plan(view, old, new, options, reconciled)
     plan = add_controller_restart(view, plan)
     plan = validate_plan(view, plan, options.looked, deletes_node=options.forgotten, reconciled_hosts=reconciled)
     # Drop the NO-ORDER refusal if there are others, because they explain why no order of steps exists.
@@ -149,24 +148,6 @@ def _find_inconsistent_hosts(view: ClusterView, old: Node | None, inspected: Fil
     inconsistent |= {host for host in listed - nb - sb if not ((node := view.node_at(host)) and node.ready)}
     inconsistent = (inconsistent | (listed ^ labelled) - nb - sb) - ({old.address} if old is not None else set())
     return frozenset(inconsistent.union(*(health.duplicate_hosts(view, database) for database in DATABASES)))
-
-
-def _add_external_notes(view: ClusterView, plan: Plan) -> Plan:
-    """Return ``plan`` with notes about the changes that are needed outside this cluster.
-
-    These concern the values from which Helm, Argo CD or Flux generate the objects, and clients in other clusters.
-    """
-    node_ips_values = [step.value for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
-    if not node_ips_values:
-        return plan
-    notes = [gitops.revert_prevention_advice(lookup.require_central(view), node_ips_values[-1])]
-    if plan.old is not None and view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
-        notes.append(
-            "ovn-central has no clients in this cluster (installMode=controlPlaneOnly). Check the chart values of "
-            f"the clusters that use it. If externalOvnCentral.nbEndpoint or sbEndpoint is {plan.old.address}, change "
-            "it before you run this plan"
-        )
-    return replace(plan, notes=(*plan.notes, *filter(None, notes)))
 
 
 def _reject_existing_member(view: ClusterView, old: Node, new: Node, options: PlanOptions) -> None:

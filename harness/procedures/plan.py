@@ -15,6 +15,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
+from harness.procedures._note_timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
 from harness.procedures._roll_arguments import complete_roll_steps
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import (
@@ -240,6 +241,7 @@ class Plan:
             "digest": self.digest,
             "order": self.order,
             "notes": list(self.notes),
+            **serialize_timings(self.notes),
             "checks": [check.as_dict() for check in self.checks],
             "steps": [step.as_dict() for step in self.steps],
             **({"cluster": self.bound.as_dict()} if self.bound is not None else {}),
@@ -364,7 +366,7 @@ def load(text: str, source: str = "the input") -> Plan:
             new=Target(**data["new"]) if data["new"] else None,
             steps=tuple(from_dict(step) for step in data["steps"]),
             order=data["order"],
-            notes=tuple(data["notes"]),
+            notes=restore_timings(data["notes"], data.get(TIMINGS_KEY, {})),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
             bound=ClusterFingerprint.from_dict(data["cluster"]) if data.get("cluster") else None,
             lab=_parse_versions(data["lab"]) if data.get("lab") else None,
@@ -418,6 +420,7 @@ def _validate_fields(data: Mapping[str, Any]) -> None:
     for name, template in _PLAN_TEMPLATE.items():
         if data[name] is not None or template is not _TARGET_TEMPLATE:
             _validate_value(name, data[name], template)
+    _validate_value(TIMINGS_KEY, data.get(TIMINGS_KEY, {}), {timing.value: [""] for timing in NoteTiming})
     missing = [name for name in _REQUIRED_NODES.get(data["verb"], ()) if not data[name]]
     if missing or not (data["old"] or data["new"]):
         raise ValueError(f"a plan to {data['verb']} requires a node in {' and '.join(missing) or 'old or new'}")

@@ -18,6 +18,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
 from harness.procedures._handover import drop_finished_steps, hand_over, plan_final_steps
+from harness.procedures._installer_notes import add_installer_notes
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures._recovery.resume_restore import RESUMED
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
@@ -217,18 +218,24 @@ def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> P
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
-    if wanted.given is None:
-        _require_no_restore_outage(wanted, view)
-    if wanted.pending is not None and (wanted.function is not None or wanted.resumes_stored_plan):
-        return _plan_remaining_steps(wanted, wanted.pending, view, cache(look))
-    if wanted.given is None and _has_lost_old_node(wanted, view):
-        return _plan_by_address(wanted, view, look)
-    if is_python_procedure(wanted.procedure):
-        return _build_python_plan(wanted, view, look)
-    if wanted.given is not None:
-        return wanted.given
-    plan = _run_built_in_procedure(wanted, view, look)
-    return plan if wanted.saved is None else reuse_saved_plan(wanted.saved, plan, view)
+    plan = _select_plan(wanted, view, look)
+    # A fixed plan is only simulated, and is returned unchanged.
+    return plan if plan is wanted.given else add_installer_notes(view, plan)
+
+
+def _select_plan(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:
+    if request.given is None:
+        _require_no_restore_outage(request, view)
+    if request.pending is not None and (request.function is not None or request.resumes_stored_plan):
+        return _plan_remaining_steps(request, request.pending, view, cache(read_files))
+    if request.given is None and _has_lost_old_node(request, view):
+        return _plan_by_address(request, view, read_files)
+    if is_python_procedure(request.procedure):
+        return _build_python_plan(request, view, read_files)
+    if request.given is not None:
+        return request.given
+    plan = _run_built_in_procedure(request, view, read_files)
+    return plan if request.saved is None else reuse_saved_plan(request.saved, plan, view)
 
 
 def build_reference_plan(request: PlanRequest, view: ClusterView, inspect_files: FileInspector) -> Plan:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
+from harness.procedures._note_timing import NoteTiming, select_notes
 from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
@@ -48,7 +49,7 @@ def render_runbook(
     out += [f"- Procedure: {escape_prose(plan.procedure)}"]
     if plan.order:
         out.append(f"- Order: {escape_prose(plan.order)}")
-    out += [f"- Note: {escape_prose(note)}" for note in plan.notes]
+    out += [f"- Note: {_format_note(note)}" for note in plan.notes]
     out += [f"- Check: {escape_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Requested by: ____ Approved by: ____ Change: ____ Time: ____", ""]
     for title, lines in change_request_sections(plan, rows, view, stalls).items():
@@ -69,9 +70,17 @@ def render_runbook(
     out += [plan_marker(plan), ""]
     commands, undo = step_commands(plan.steps, view), rollback_commands(plan.steps, view)
     steps = zip(rows, commands, compute_safe_points(plan.steps), undo, strict=True)
-    return "\n".join(
-        [*out, *(line for number, part in enumerate(steps, start=1) for line in _step_section(number, *part, view))]
-    )
+    for number, part in enumerate(steps, start=1):
+        out += _step_section(number, *part, view)
+    if not plan.refusals and (tasks := select_notes(plan.notes, NoteTiming.AFTER)):
+        # A second-level heading would be read back as a step.
+        out += ["### After the last step", "", *(f"- Next: {_format_note(task)}" for task in tasks), ""]
+    return "\n".join(out)
+
+
+def _format_note(note: str) -> str:
+    """Escape ``note``. Words with a backslash become code, because Markdown would drop it from Helm's option."""
+    return " ".join(inline_code(part) if "\\," in part else part for part in escape_prose(note).split(" "))
 
 
 def _safety_section(plan: Plan) -> list[str]:

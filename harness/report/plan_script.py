@@ -16,6 +16,7 @@ from importlib import resources
 from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
+from harness.procedures._note_timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
@@ -97,6 +98,8 @@ _CHECK_FIRST_STEP = (
 )
 """The lines that reject an argument with which the script would skip every step."""
 _PIN_CALL = 'pin_cluster "$2"'
+_MESSAGE_WIDTH = 72
+"""The width of a message whose ``say`` command fits in 80 columns."""
 
 
 def render_script(
@@ -147,13 +150,21 @@ def render_script(
     titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
     commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))
     body += _step_lines(rows, commands, rollback_commands(plan.steps, view), durations)
-    body += [
-        f'[ "$next" -le {len(rows)} ] ||',
-        f"  {{ next=$steps; note done; unpin_cluster; say 'All {len(rows)} steps are done.'; }}",
-    ]
+    body += _final_lines(plan)
     text = "\n".join(body)
     usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "", *_unenforced_rule_lines(plan))]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
+
+
+def _final_lines(plan: Plan) -> Iterator[str]:
+    """Yield the lines that close the run record and print the remaining tasks, if every step is done."""
+    yield f'[ "$next" -le {len(plan.steps)} ] || {{'
+    yield "  next=$steps; note done; unpin_cluster"
+    for note in select_notes(plan.notes, NoteTiming.AFTER):
+        for line in wrap_text(clean(note), "next: ", width=_MESSAGE_WIDTH):
+            yield f"  say {shlex.quote(line)}"
+    yield f"  say 'All {len(plan.steps)} steps are done.'"
+    yield "}"
 
 
 def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:

@@ -13,6 +13,7 @@ from harness.cluster.client_history import History
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
+from harness.procedures._note_timing import NoteTiming, select_notes
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
 from harness.procedures.steps._restore import FollowUp
@@ -110,6 +111,8 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         lines += [f"next:    {advice if min(map(len, run.end.members.values()), default=3) < 3 else 'ovnswap verify'}"]
     elif run.backend in LAB_BACKENDS:
         lines += ["lab:     this run used a lab; use --backend kube to change a real cluster"]
+    if run.error is None:  # The steps have changed the cluster, even if the final check fails.
+        lines += [f"next:    {clean(note)}" for note in select_notes(run.plan.notes, NoteTiming.AFTER)]
     if run.history is not None:
         lines += client_lines(run.history, run.end)
     if run.lowest_tolerance:

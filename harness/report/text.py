@@ -9,6 +9,7 @@ from dataclasses import replace
 from harness.cluster import Database, NodeFiles
 from harness.cluster._acceptance import RECENT_ERROR
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.procedures._note_timing import NoteTiming, select_notes, serialize_timings
 from harness.procedures.diagnosis._failing_pods import UNKNOWN_CAUSE, Cause, Quote
 from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
@@ -343,6 +344,7 @@ def format_checklist(
     todo: str = "",
     *,
     details: bool = False,
+    notes: Sequence[str] = (),
 ) -> str:
     """Format a verdict, the next action and one line per check, with refusals first and commands below each check.
 
@@ -351,11 +353,13 @@ def format_checklist(
         told: A function that adds options, such as ``--context``, to the ovnswap commands that a message suggests.
         verdict: The first line. By default, it states whether any check was refused.
         details: Whether to include reasons and commands for passed checks too.
+        notes: The notes of the plan. Only those about the installer are shown.
     """
     if form == "json":
         ticket = {"ticket": verdict} if verdict else {}
         checked = [item.as_dict() for item in checks]
-        return data.dump({"apiVersion": API_VERSION, "kind": "Verdict", **ticket, "checks": checked})
+        result = {"apiVersion": API_VERSION, "kind": "Verdict", **ticket, "checks": checked}
+        return data.dump({**result, **serialize_timings(notes)})
     failed = sum(check.verdict == REFUSED for check in checks)
     lines = [verdict or ("healthy" if not failed else f"NOT healthy: {format_count(failed, 'problem')} found")]
     lines += [*([told(f"next: {todo}")] if todo else []), ""]
@@ -366,4 +370,6 @@ def format_checklist(
             f"{label:<5}{check.id:<12} {told(_describe_check(check if is_detailed else replace(check, why='')))}"
         )
         lines += [f"{'':<5}{line}" for line in (*_evidence_lines(check), *_remediation_steps(check)) if is_detailed]
+    if tasks := select_notes(notes, *NoteTiming):
+        lines += ["", *(f"note:    {clean(task)}" for task in tasks)]
     return "\n".join(lines)

@@ -30,6 +30,7 @@ from harness.operations.apply import REQUIRED_ROLES
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import inspect_cluster
 from harness.operations.replan import rehearsal_advice, replan, require_rehearsal
+from harness.procedures._installer_notes import find_tool_to_suspend
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input as between
 from harness.procedures.diagnosis.conditions import storage
@@ -131,7 +132,8 @@ def _check(
         rehearsal_summary = f"rehearsed: {checks[-1].seen}"
     can_proceed = all(result.verdict != REFUSED for result in checks)
     digest = f"plan {current_plan.digest}" if isinstance(current_plan, Plan) else "no plan"
-    caveat = _format_conditions(snapshot.view, checks)
+    notes = _read_notes(current_plan)
+    caveat = _format_conditions(snapshot.view, checks, notes)
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"
     ids = {
         db: server[1].cluster_id[:8]
@@ -146,7 +148,8 @@ def _check(
     todo = suggest("apply", *arguments) if can_proceed else ""
     if snapshot.age and can_proceed:
         verdict, todo = f"{snapshot.age} ago: {verdict}", "run collect.sh again, then check the new file"
-    text = format_checklist(checks, form, add_cluster_arguments, f"{verdict}; {digest}; {rehearsal_summary}", todo)
+    ticket = f"{verdict}; {digest}; {rehearsal_summary}"
+    text = format_checklist(checks, form, add_cluster_arguments, ticket, todo, notes=notes)
     if form != "json":
         text = "\n".join([text, "", *source_lines(snapshot)])
     write(text, path, folds=form != "json")
@@ -155,12 +158,19 @@ def _check(
         context.exit(ExitCode.LOCKED if is_locked else ExitCode.REFUSED)
 
 
-def _format_conditions(view: ClusterView, checks: list[Check]) -> str:
+def _read_notes(plan: Plan | PlanStale) -> tuple[str, ...]:
+    """Return the notes of ``plan``, unless it is refused or stale. Its list of members would then be misleading."""
+    return plan.notes if isinstance(plan, Plan) and not plan.refusals else ()
+
+
+def _format_conditions(view: ClusterView, checks: list[Check], notes: tuple[str, ...]) -> str:
     """Return the "if" clauses that follow the verdict GO, or "" if it is unconditional."""
     conditions = ["if every server's storage is healthy"] if storage.detect_unqueried_storage.detect(view) else []
     if between.detect_unrecognized_input.detect(view):
         conditions.append("if the unrecognized input line is harmless")
     conditions += go_conditions(checks)
+    if tool := find_tool_to_suspend(view, notes):
+        conditions.append(f"if {tool} is suspended")
     if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
         conditions.append("if the steps are safe (they were not simulated)")
     return f" {' and '.join(conditions)}" if conditions else ""

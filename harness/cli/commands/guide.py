@@ -31,6 +31,7 @@ from harness.operations._start_checks import add_start_checks
 from harness.operations._step_records import StepRecorder, with_pending_steps
 from harness.operations.apply import check_release
 from harness.operations.execution import create_run_record
+from harness.procedures._note_timing import NoteTiming, select_notes
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
@@ -133,6 +134,8 @@ class _Walkthrough:
             raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)
         for line in check_lines([check for check in plan.checks if check not in known_checks]):
             print_message(line)
+        for task in select_notes(plan.notes, NoteTiming.BEFORE):
+            print_message(f"note: {clean(task)}")
         if self.locked is not None:
             has_consent = self.request.function is not None or options.allow_commands
             # The operator can run a program on another machine, so it need not be installed here.
@@ -144,6 +147,8 @@ class _Walkthrough:
                     return
             note(len(plan.steps) + 1, plan.steps[-1])
         print_message(f"done: {short_subject(plan)}; to check the result: ovnswap verify")
+        for task in select_notes(plan.notes, NoteTiming.AFTER):
+            print_message(f"next: {clean(task)}")
 
     @contextmanager
     def _record_progress(

@@ -190,7 +190,7 @@ def test_plan_description_does_not_call_already_kicked_member_dead() -> None:
 
 
 def test_note_uses_singular_for_one_remaining_member() -> None:
-    (note,) = guarded.remove(healthy(2).view(), B, PlanOptions(accept_stall=True)).notes
+    note, _installer = guarded.remove(healthy(2).view(), B, PlanOptions(accept_stall=True)).notes
     assert mentions(note, "member"), "the noun is singular"
     assert not mentions(note, "members")
 
@@ -275,7 +275,8 @@ def test_add_clears_files_of_spare_before_labeling_it_but_never_of_member() -> N
 
 def test_note_warns_if_removal_leaves_two_members() -> None:
     assert mentions(guarded.remove(healthy(3).view(), C).notes[0], 2, "ovnswap plan replace NODE --with SPARE")
-    assert guarded.remove(healthy(5).view(), C).notes == ()
+    (installer,) = guarded.remove(healthy(5).view(), C).notes
+    assert "#update-the-installer" in installer
 
 
 @pytest.mark.parametrize(("members", "left"), [(3, 2), (5, 4)])
@@ -652,8 +653,8 @@ def test_pending_pod_of_drained_dead_node_does_not_block_its_replacement() -> No
 
 def test_note_gives_helm_values_to_update() -> None:
     cluster = healthy(3, 1).put_workload("ovn-central", managed_by="Helm")
-    automation, note = guarded.replace(cluster.view(), C, D).notes
+    automation, installer, note = guarded.replace(cluster.view(), C, D).notes
     assert mentions(note, "MASTER_NODES", "masterNodes", "172.18.0.3,172.18.0.4,172.18.0.6")
     assert "--force-conflicts" in note
-    assert guarded.replace(healthy(3, 1).view(), C, D).notes == (automation,)
+    assert guarded.replace(healthy(3, 1).view(), C, D).notes == (automation, installer)
     assert mentions(automation, D)

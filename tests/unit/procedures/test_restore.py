@@ -382,3 +382,10 @@ def test_saved_online_plan_of_0_4_0_keeps_its_digest_and_warns_about_ports(backu
     plan = plan_with_difference(view, backup, now, saved=saved)
     assert plan.digest == saved.digest
     assert "duplicate addresses" in plan.notes[-1]
+
+
+@pytest.mark.parametrize("offline", [True, False])
+def test_only_offline_plan_gives_list_for_installer(backup_and_now, offline):
+    request = PlanRequest("guarded", "restore", str(backup_and_now[0]), offline=offline)
+    notes = build_plan(request, healthy(3).view(), lambda _node: None).notes
+    assert sum("172.18.0.3,172.18.0.4,172.18.0.5" in note for note in notes) == offline
