@@ -13,7 +13,7 @@ PATH=$PATH:/usr/sbin:/sbin # Debian installs ovsdb-server and ip here.
 OVN_PROGRAMS=(ovsdb-server:openvswitch-common ovn-nbctl:ovn-common ovn-northd:ovn-central ip:iproute2 iptables:iptables
   bwrap:bubblewrap)
 TEST_PROGRAMS=(busybox:busybox-static git:git jq:jq make:make openssl:openssl ps:procps strace:strace
-  xz:xz-utils)
+  locale-gen:locales xz:xz-utils)
 OVN_UNITS=(ovn-central.service ovn-northd.service ovn-ovsdb-server-nb.service ovn-ovsdb-server-sb.service)
 APT=(env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120)
 

@@ -106,7 +106,7 @@ def _copies_on_node(view: ClusterView, node: Node, files: NodeFiles | None) -> l
     for database in DATABASES:
         read = {copy.name for copy in copies if copy.database is database}
         status = dict(view.statuses(database)).get(node.name)
-        is_there = database.file not in read and (names is None or database.file in names)
+        is_there = database.file not in read and (files is None or files.may_have(database))
         if is_there and status is not None and status.cluster_id is not None and status.servers:
             members = tuple((entry.sid4, host_of(entry.address)) for entry in status.servers)
             last, own = status.log_end - 1, status.server_id[:4]

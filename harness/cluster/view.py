@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from harness.cluster._acceptance import Acceptance
 from harness.cluster._evidence import Certificate, ChainCheck, Evidence
+from harness.cluster._file_source import FileSource
 from harness.cluster._log_lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
@@ -408,11 +409,21 @@ class NodeFiles:
     names: tuple[str, ...] | None
     copies: tuple[DatabaseCopy, ...] = ()
     problems: tuple[FileProblem, ...] = ()
+    source: FileSource = field(default=FileSource.VERIFIED, kw_only=True)
+
+    @property
+    def is_inspected(self) -> bool:
+        """Whether ovnswap or its script has read the directory. Pasted output of ``ls`` does not count."""
+        return self.names is not None and self.source is not FileSource.LISTING
+
+    def may_have(self, database: Database) -> bool:
+        """Return False only if the file of ``database`` is known to be absent."""
+        return not self.is_inspected or database.file in (self.names or ())
 
     def is_known(self, database: Database) -> bool:
-        """Check that the directory was listed and that the file of ``database`` is absent, read or damaged."""
+        """Check that the directory was inspected and that the file of ``database`` is absent, read or damaged."""
         states = {problem.state for problem in self.problems if problem.name == database.file}
-        return self.names is not None and states <= {FileState.DAMAGED}
+        return self.is_inspected and states <= {FileState.DAMAGED}
 
     @property
     def databases(self) -> tuple[str, ...]:

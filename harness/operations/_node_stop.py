@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -49,8 +49,9 @@ class StopRequest:
 def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> list[Check]:
     """Return the checks for stopping the nodes now. This changes nothing."""
     if request.is_permanent:
-        view = executor.view()
-        checks = check_deletion(view, resolve_nodes(view, request.names))
+        view = replace(executor.view(), accepted=request.accepted)
+        _, runs = connection.read_lock(executor)
+        checks = check_deletion(view, resolve_nodes(view, request.names), executor.files, runs)
         if (change := unfinished_change(executor, view)) is not None and not change.is_reservation:
             seen = f"a change is in progress or unfinished: {change.seen}"
             checks.append(Check(LOCK, REFUSED, seen, "it may still need the node, or be rolled back", change.command))

@@ -7,7 +7,8 @@ down may stop, because a reboot is the usual cure.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from harness.cluster import (
@@ -18,15 +19,20 @@ from harness.cluster import (
     Fact,
     MemberStatus,
     Node,
+    Workload,
     health,
     nb_leader,
     placement,
 )
 from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster._deferred_lists import read_lists
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.run_record import RunRecord
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput
 from harness.procedures import diagnosis
+from harness.procedures._deletion_files import check_files_before_deletion
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.util.phrases import join_names
@@ -75,8 +81,13 @@ def is_allowed(checks: Iterable[Check]) -> bool:
     return all(check.verdict != REFUSED for check in checks)
 
 
-def check_deletion(view: ClusterView, nodes: Sequence[Node]) -> list[Check]:
-    """Return the checks for stopping ``nodes`` permanently. Only a leader can confirm that they are not members."""
+def check_deletion(
+    view: ClusterView, nodes: Sequence[Node], inspect_files: FileInspector | None = None, runs: Sequence[RunRecord] = ()
+) -> list[Check]:
+    """Return the checks for stopping ``nodes`` permanently. Only a leader can confirm that they are not members.
+
+    Without ``inspect_files``, the nodes' files are unknown. ``runs`` are the recorded runs, oldest first.
+    """
     for database in DATABASES:
         if problems := health.leader_problems(view, database):
             why = "the membership cannot be verified, and a node may have the last copy of the data"
@@ -88,7 +99,9 @@ def check_deletion(view: ClusterView, nodes: Sequence[Node]) -> list[Check]:
             todo = f"ovnswap plan replace {word(node.name)} --with SPARE"
             checks.append(Check(NO_MEMBER, REFUSED, seen, "the cluster would stay less fault tolerant", todo))
         else:
-            checks.append(Check(NO_MEMBER, OK, f"neither nb nor sb lists {node.name}, so it may be deleted"))
+            checks.append(Check(NO_MEMBER, OK, f"neither nb nor sb lists {node.name}"))
+            files = inspect_files(node.name) if inspect_files is not None else None
+            checks.append(check_files_before_deletion(view, node, files, runs))
     return checks
 
 
@@ -131,6 +144,7 @@ def check_stop(
             checks.append(_as_warning(finding))
         else:
             checks.append(_as_refusal(finding))
+    checks += _check_clients(view, staying, staying - unreliable)
     checks += [_check_quorum(view, database, stopping, staying - unreliable, accept_stall) for database in DATABASES]
     checks += [_warn_down(node) if node.address in down else _check_restart(view, node, slow_hosts) for node in members]
     return checks
@@ -144,10 +158,43 @@ def _warn_down(node: Node) -> Check:
 
 
 def _list_findings(view: ClusterView, files: Files | None) -> list[Check]:
-    findings = list(diagnosis.findings(view, files))
-    if all(finding.id != "DRIFT" for finding in findings):  # A more specific finding can hide the drift.
-        findings += [check for check in plan_checks.check_drift(view) if check.verdict != OK]
-    return findings
+    """Return the findings, without the drift of clients, whose effect depends on the nodes that stop."""
+    findings = [finding for finding in diagnosis.findings(view, files) if finding.id != "DRIFT"]
+    drift = plan_checks.check_drift(replace(view, unknown=view.unknown | {Fact.CLIENTS}))
+    return findings + [check for check in drift if check.verdict != OK]
+
+
+def _check_clients(view: ClusterView, staying: AbstractSet[str], reliable: AbstractSet[str]) -> Iterator[Check]:
+    """Yield a check for each OVN_DB_IPS that differs from NODE_IPS, in a workload's template or in its pods."""
+    if not (view.knows(Fact.CLIENTS) and view.knows(Fact.NODE_IPS)):
+        return
+    for workload in view.workloads:
+        for hosts in read_lists(view, workload):
+            if hosts and hosts != set(view.node_ips):
+                yield _check_client(view, workload, hosts, staying, reliable)
+
+
+def _check_client(
+    view: ClusterView,
+    workload: Workload,
+    hosts: AbstractSet[str],
+    staying: AbstractSet[str],
+    reliable: AbstractSet[str],
+) -> Check:
+    """Check that a client which connects to ``hosts`` can still use the databases during the stop."""
+    seen = f"{workload.ref} has OVN_DB_IPS {','.join(sorted(hosts))}, which differs from NODE_IPS"
+    if len(hosts) == 1 and hosts.isdisjoint(view.node_ips) and view.node_at(min(hosts)) is None:
+        why = "no node has this address; if it belongs to a Service, the client reconnects once that has a leader"
+        return Check("DRIFT", WARN, seen, why)
+    if workload.kind == "DaemonSet":  # ovn-controller accepts any member of sb.
+        is_served = not staying or any(_is_reliable_voter(view, Database.SB, host) for host in hosts & reliable)
+        risk = "it lists no healthy member that stays up"
+    else:
+        is_served = staying <= hosts
+        risk = "it needs the leader, and a member that it does not list may become the leader"
+    if is_served:
+        return Check("DRIFT", WARN, seen, "it lists enough of the members that stay up")
+    return _as_refusal(Check("DRIFT", REFUSED, seen, risk))
 
 
 def _is_already_down(view: ClusterView, node: Node) -> bool:

@@ -17,7 +17,7 @@ from harness.procedures import steps
 from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import format_node_script, quote_directory
+from harness.procedures.recover_errors import format_node_script, is_searched_completely, quote_directory
 from harness.procedures.repair import build_node_ips_steps
 from harness.procedures.steps import Step
 from harness.util.quoting import clean, word
@@ -129,7 +129,7 @@ def find_unsearched_nodes(view: ClusterView, files: Files, lost_nodes: Sequence[
         node_files = files.get(node.name)
         is_searched = (
             node_files is not None
-            and node_files.names is not None
+            and is_searched_completely(node_files, SB)
             and all(p.state is FileState.DAMAGED for p in node_files.problems if p.name.startswith(SB.file))
         )
         if not is_searched and (node.ready or {node.name, node.address}.isdisjoint(lost_nodes)):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles
+from harness.cluster._file_source import FileSource
 from harness.cluster.database_copy import LAST_COPY, FileInspector, candidate_nodes
 from harness.cluster.file_problem import FileState
 from harness.errors import BadInput
@@ -70,7 +71,7 @@ def explain_missing_copy(
         command_line: The subcommand and its options, for use in advice.
     """
     names = _join_with_and(missing)
-    if restore_advice := _advise_restoring_copies(view, inspect_files):
+    if restore_advice := _advise_restoring_copies(view, missing, inspect_files):
         return BadInput(f"only a saved copy of {names} is known", todo=tag(restore_advice, Advice.NO_COPY))
     if not (candidate_nodes(view) or lookup.read_node_ips(view)):
         return _explain_unknown_members(view, names)
@@ -89,7 +90,20 @@ def explain_missing_copy(
         return BadInput(
             _describe_missing_copy(missing), why=f"{_join_with_and(unreachable)} may have a copy", todo=todo
         )
+    if ready and not view.knows(Fact.DIRECTORY) and not any(_list_file_names(inspect_files, node) for node in ready):
+        return BadInput(
+            f"no files of {names} found, but the wrong directory may have been searched",
+            why=f"the input does not show which directory {CENTRAL} uses",
+            todo=_request_deployment(view, "the directory and the members' addresses"),
+        )
     return _explain_lost_data(view, missing, ready, inspect_files)
+
+
+def _request_deployment(view: ClusterView, content: str) -> str:
+    """Return the advice to add ovn-central's Deployment to the input, because it shows ``content``."""
+    request = request_output(f". It shows {content}")
+    command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o yaml"
+    return tag(f"{request}: {command}", InlineCommand(request, command))
 
 
 def _describe_missing_copy(missing: Sequence[Database]) -> str:
@@ -161,12 +175,10 @@ def _advise_restoring_backup(view: ClusterView, missing: Sequence[Database], nod
 
 def _explain_unknown_members(view: ClusterView, databases: str) -> BadInput:
     """Return the error for a view that does not show which nodes were members, so that no files could be read."""
-    request = request_output(". It shows the members' addresses, and the label that their nodes need")
-    command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o yaml"
     return BadInput(
         f"it is unknown which nodes have the files of {databases}",
         why="no node has the label or an ovn-central pod, and no NODE_IPS was found, so no files were read",
-        todo=tag(f"{request}: {command}", InlineCommand(request, command)),
+        todo=_request_deployment(view, "the members' addresses, and the label that their nodes need"),
     )
 
 
@@ -203,7 +215,15 @@ def _list_damaged_files(read_files: FileInspector, node: Node) -> set[str]:
 
 def _is_known(read_files: FileInspector, node: Node, databases: Sequence[Database]) -> bool:
     files = read_files(node.name)
-    return files is not None and all(files.is_known(database) for database in databases)
+    return files is not None and all(is_searched_completely(files, database) for database in databases)
+
+
+def is_searched_completely(files: NodeFiles, database: Database) -> bool:
+    """Check that ``files`` cannot hide a copy of ``database``. Starting an empty database requires this of each node.
+
+    Output without a checksum can show that a file is damaged, but not that it is absent.
+    """
+    return files.is_known(database) and (files.source is FileSource.VERIFIED or database.file in (files.names or ()))
 
 
 def explain_uninspected_files(
@@ -214,7 +234,8 @@ def explain_uninspected_files(
     was_queried = all(view.report(database, str(pod.node)) is not None for database in missing for pod in pods)
     if view.from_input and (was_queried or any(any(view.statuses(database)) for database in missing)):
         seen = f"the input does not show the content of the database files on {_join_with_and(nodes)}"
-        return BadInput(seen, why="no running server reports it", todo=request_node_files(view, nodes, command_line))
+        why = "no running server reports it, and only output with a checksum proves that a file is absent"
+        return BadInput(seen, why=why, todo=request_node_files(view, nodes, command_line))
     if not (pods and missing and view.unknown):  # More command output can only be added to pasted input.
         return BadInput(
             f"the database files on {_join_with_and(nodes)} have not been inspected",
@@ -247,7 +268,7 @@ def quote_directory(view: ClusterView) -> str:
     return word(view.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
 
 
-def _advise_restoring_copies(view: ClusterView, read_files: FileInspector) -> str:
+def _advise_restoring_copies(view: ClusterView, missing: Sequence[Database], read_files: FileInspector) -> str:
     """Return instructions to restore the database files that an earlier recovery or Kube-OVN's start script has saved.
 
     Return "" if there are no such files.
@@ -255,10 +276,11 @@ def _advise_restoring_copies(view: ClusterView, read_files: FileInspector) -> st
     directory, commands = quote_directory(view), []
     for node in candidate_nodes(view):
         names = sorted({*(_list_file_names(read_files, node) or ())} - _list_damaged_files(read_files, node))
-        for database in DATABASES:
+        for database in missing:
             prefixes = f"{database.file}{LAST_COPY}", f"{database.file}.backup-"
             saved = [name for name in names if name.startswith(prefixes)]
-            if saved and view.leader(database) is None:
+            # The command renames the file that is in use, so that file must have been read.
+            if saved and view.leader(database) is None and _is_known(read_files, node, [database]):
                 command = (
                     f"{lines.set_aside(directory, database)} && cp "
                     f"{directory}/{word(saved[-1])} {directory}/{database.file}"

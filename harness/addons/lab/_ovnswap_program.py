@@ -135,7 +135,7 @@ async def _check(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     view = cluster.view()
     nodes = resolve_nodes(view, command.names)
     if "--permanent" in command.flags:
-        return check_deletion(view, nodes)
+        return check_deletion(view, nodes, cluster.files)
     if "--quick" in command.flags:
         return node_stop.check_stop_quickly(view, nodes, accept_stall=accept_stall)
     checks = node_stop.check_stop_once(cluster, command.names, accept_stall=accept_stall)

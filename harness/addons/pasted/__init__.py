@@ -19,6 +19,8 @@ Start with ``reader.py``, whose docstring lists the stages. The main tests are i
   change if its command contains a word such as ``stop`` or ``delete``.
 - Remarks about the databases, and lines in English or Chinese that mention a fault of a member or its machine, are
   reported at the top of the result. They make "safe to work" conditional. Headings and other tools' tables are ignored.
+- A directory listing shows that files exist, but never that a file is absent. That needs the output of
+  ``node-files.sh``, which is rejected if it does not match its checksum.
 - A file with no recognized content is reported as ``not read:``, and the other files are still used.
 - Logs of ovsdb-server and ovn-central describe the past, so they do not replace the statuses and the pod list. Log
   lines that indicate a problem are explained, with the finding ID to pass to ``ovnswap explain``.

@@ -12,6 +12,7 @@ from harness.addons.pasted import line_facts as details
 from harness.addons.pasted import node_files, outage_facts
 from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
+from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.pasted.file_checks import FileCheck, find_file_checks
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
@@ -92,6 +93,7 @@ class PastedFacts:
     scaled: list[tuple[InputLocation, int]] = field(default_factory=list)
     """The desired replica counts of ovn-central that ``kubectl scale`` or ``kubectl describe`` shows."""
     files: list[details.DirectoryListing] = field(default_factory=list)
+    skipped_entries: list[SkippedLine] = field(default_factory=list, kw_only=True)
     node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
     pods_node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
     """NODE_IPS values from pods, which may be older than the Deployment's value."""
@@ -230,6 +232,7 @@ def _read_outage_facts(
 
 
 def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCommand) -> None:
+    node_files.reject_partial_report(section)
     facts.logs += log_lines(section, command.pod)
     facts.changes += find_changes(section)
     pods, nodes, is_object = _read_objects(facts, section)
@@ -278,7 +281,9 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
             facts.others.append(answer)
         else:
             facts.storage.append(answer)
-    if (listed := details.parse_directory_listing(section, command)) is not None:
+    listed = details.parse_directory_listing(section, command)
+    facts.skipped_entries += listed.skipped if listed is not None else find_unused_entries(section)
+    if listed is not None and not listed.has_failed:
         facts.files.append(listed)
     elif not is_object:
         fault_lines = find_fault_lines(section, command.pod, understood)

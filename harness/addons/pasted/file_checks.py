@@ -66,6 +66,12 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
             yield FileCheck(source, Database(named[0]), error, False, *place)
 
 
+def find_checked_nodes(checks: Sequence[FileCheck], place: NodeResolver) -> frozenset[str]:
+    """Return the nodes on which both database files were checked, with any result."""
+    checked = {(place.by_pod.get(check.pod) or place.by_address.get(check.host), check.database) for check in checks}
+    return frozenset(node for node, _ in checked if node and all((node, database) in checked for database in Database))
+
+
 def apply_file_checks(
     reports: Sequence[Report], checks: Sequence[FileCheck], answers: Sequence[StatusResponse], place: NodeResolver
 ) -> tuple[tuple[Report, ...], list[Symptom]]:

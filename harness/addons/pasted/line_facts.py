@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from harness.addons.pasted._ls_output import SkippedLine, read_listing
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import CENTRAL, northd_probe
 from harness.cluster.addresses import is_ip, split_list
@@ -130,21 +131,19 @@ class Releases:
 
 # -- files -----------------------------------------------------------------------------------------------------------
 
-_LONG = re.compile(
-    r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+(?P<size>[0-9,]+)\s+(?:\S+\s+\S+\s+\S+\s+)?(?P<name>.+)"
+_OPTION_VALUE = r"""(?:[\w%+:.,/-]|\\.|'[^']*'|"[^"]*")+"""
+_LIST_OPTIONS = (
+    rf"(?: -[1AabCcFGghikLlmNnopQqrSstUuvXx]+| --time-style {_OPTION_VALUE}| --[\w-]+(?:={_OPTION_VALUE})?)*"
 )
-_BYTE_COUNT = re.compile(r"[0-9]{1,11}")
-"""A file size below 100 GB. No server could load a larger file, and simulating it would take too long."""
-_LIST_OPTIONS = r"(?: -[1AabhlnrSt]+| --[\w=-]+)*"
+_LIST_PROGRAM = rf"(?:sudo |env |busybox |[A-Z_]+={_OPTION_VALUE} )*(?:/usr/bin/|/bin/)?l[sl]"
 _LIST_COMMAND = re.compile(
-    rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?(?:sudo )?l[sl]{_LIST_OPTIONS}"""
+    rf"""(?:(?P<exec>[^|;]* exec [^|;]* )|ssh (?:-\w+ )*\S+ )?['"]?{_LIST_PROGRAM}{_LIST_OPTIONS}"""
     rf""" (?P<directory>(?:/[\w.-]+)*/[\w-]+)/?{_LIST_OPTIONS}['"]?(?: 2>&1)?"""
 )
 """Matches an ``ls`` command that lists a whole directory.
 
 A command with a file name, a glob or a pipe does not match, because files that it omits would seem to be missing.
 """
-_ABSENT = re.compile(r"ls: .*No such file or directory")
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,6 +156,12 @@ class DirectoryListing:
     pod: str
     host: str
     sizes: Mapping[str, int] = field(default_factory=dict)
+    skipped: tuple[SkippedLine, ...] = field(default=(), kw_only=True)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether ``ls`` reported an error, or none of its output was recognized."""
+        return any(not self.names or line.text.startswith("ls: ") for line in self.skipped)
 
 
 def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> DirectoryListing | None:
@@ -165,17 +170,6 @@ def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> Dir
     directory = match["directory"] if match is not None and (told.pod or not match["exec"]) else ""
     if "ovn" not in directory or directory.startswith(("/var/log/", "/var/run/", "/run/")):
         return None
-    lines = [line.strip() for _, line in section.lines() if line.strip()]
-    if not any(_ABSENT.match(line) for line in lines) and any(line.startswith("ls: ") for line in lines):
-        return None  # The directory could not be read.
-    entries, sizes = [], {}
-    for line in lines:
-        long = _LONG.fullmatch(line)
-        if long is not None:
-            entries.append(long["name"].partition(" -> ")[0])
-            if line.startswith("-") and _BYTE_COUNT.fullmatch(long["size"]) and "--block-size" not in section.command:
-                sizes[long["name"]] = int(long["size"])
-        elif not re.match(r"total [0-9]|ls: ", line):
-            entries += line.split()
-    names = tuple(sorted(entry for entry in set(entries) if entry not in (".", "..")))
-    return DirectoryListing(section.source(), directory, names, told.pod, told.host, sizes)
+    files = read_listing(section)
+    names, skipped = tuple(sorted(files.names)), tuple(files.skipped)
+    return DirectoryListing(section.source(), directory, names, told.pod, told.host, files.sizes, skipped=skipped)

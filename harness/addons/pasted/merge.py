@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from harness.addons.pasted import server_reports as members
 from harness.addons.pasted._evidence import ResolvedEvidence
 from harness.addons.pasted._failed_requests import report_failed_queries
 from harness.addons.pasted.command_effects import NODES
 from harness.addons.pasted.facts import PastedFacts
-from harness.addons.pasted.file_checks import apply_file_checks
+from harness.addons.pasted.file_checks import apply_file_checks, find_checked_nodes
 from harness.addons.pasted.installation import (
     InferredInstallation,
     check_databases_are_local,
@@ -39,6 +39,7 @@ from harness.addons.pasted.staleness import classify_remarks
 from harness.addons.pasted.symptoms import resolve_symptoms
 from harness.addons.pasted.transcript import InputLocation
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
+from harness.cluster._file_source import FileSource
 from harness.cluster.addresses import host_of, join_list
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
@@ -77,6 +78,8 @@ class KnownCluster:
     assumptions: tuple[str, ...] = ()
     files: Mapping[str, NodeFiles] | None = None
     unread: tuple[Unread, ...] = ()
+    checked_nodes: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The nodes for which the input has the result of a check of both database files."""
 
 
 def merge_facts(
@@ -176,10 +179,27 @@ def merge_facts(
     listings = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in found.files)
     files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
     unread = (*_unused_input(view, found, inferred, without_address, remarks.earlier), *_describe_old_lines(evidence))
-    assumptions = list(_describe_assumptions(view, found))
+    assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
     if not named:
         assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
-    return KnownCluster(view, tuple(assumptions), files or None, tuple(unread))
+    unread = (*unread, *_describe_unused_listings(found, place))
+    checked_nodes = find_checked_nodes(found.file_checks, place)
+    return KnownCluster(view, tuple(assumptions), files or None, unread, checked_nodes=checked_nodes)
+
+
+def _describe_unchecked_output(files: Mapping[str, NodeFiles]) -> Iterator[str]:
+    if unchecked := [node for node, item in files.items() if item.source is FileSource.UNCHECKED]:
+        yield f"the output of node-files.sh for {join_names(unchecked)} is complete (it has no checksum)"
+
+
+def _describe_unused_listings(facts: PastedFacts, place: NodeResolver) -> Iterator[Unread]:
+    """Yield the lines of directory listings that were not read, and the listings of unknown nodes."""
+    for line in facts.skipped_entries:
+        yield Unread(line.source.name, line.source.line, line.text, line.cause)
+    for listing in facts.files:
+        if not (place.by_pod.get(listing.pod) or place.by_address.get(listing.host)):
+            source = listing.source
+            yield Unread(source.name, source.line, source.command, "cannot identify the node of this listing")
 
 
 def _add_file_sizes(reports: Sequence[Report], facts: PastedFacts, place: NodeResolver) -> tuple[Report, ...]:

@@ -6,14 +6,19 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from harness.addons.pasted._node_output import END, classify_lines, find_inconsistent_line, has_checksum
 from harness.addons.pasted.transcript import CommandSection, InputLocation
 from harness.cluster import DATABASES, ClusterView, DatabaseCopy, Fact, NodeFiles, health
+from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file, parse_reading
 
 HEADING = "ovnswap-node-files"
 """The command that the script prints above its output."""
-_END = "\nend of node files"
+_REPEAT_ADVICE = (
+    "replace it with the complete, unedited output, from the line '$ ovnswap-node-files' to 'end of node files'"
+)
+_FILE_HEADING = re.compile(r"^[ \t]*== ovn[ns]b_db\S*\s*\n\s*[0-9a-f-]{36}\s*$", re.MULTILINE)
 _INVOCATION = re.compile(
     r"(?:ssh [\w@.:-]+ )?(?:sudo )?(?:ba)?sh (?:-s(?: [\w./-]+)? < ?node-files\.sh|node-files\.sh(?: [\w./-]+)?)"
     r"(?: >> ?[\w./-]+)?"
@@ -45,15 +50,47 @@ def is_script_invocation(command: str) -> bool:
 
 
 def parse_node_report(section: CommandSection) -> tuple[NodeReport, CommandSection]:
-    """Return the script's output and the rest of ``section``. Raise :class:`BadInput` if the output is truncated."""
-    text, end, rest = section.text.partition(_END)
-    head, *parts = re.split(r"^== (\S+)$", text, flags=re.MULTILINE)
-    values = dict(re.findall(r"^(hostname|directory|error): (.*)$", head, re.MULTILINE))
-    if not end or "directory" not in values:
-        todo = "paste its complete output, up to the line 'end of node files'"
-        raise section.source().input_error("the output of node-files.sh is truncated", todo=todo)
+    """Return the script's output and the rest of ``section``. Raise :class:`BadInput` if the output is incomplete."""
+    end = END.search(section.text)
+    text = section.text[: end.start()] if end is not None else ""
+    lines, last_line = classify_lines(text, section.line), section.line + text.count("\n")
+    head, *parts = re.split(r"^== (\S+)$", "\n".join(line.text for line in lines), flags=re.MULTILINE)
+    values = dict(re.findall(r"^(hostname|directory|error): ?(.*)$", head, re.MULTILINE))
+    if end is None or "directory" not in values:
+        raise section.source().input_error("the output of node-files.sh is truncated", todo=_REPEAT_ADVICE)
+    is_verified = end["suffix"].startswith(",")
+    damaged = find_inconsistent_line(lines)
+    if is_verified and not has_checksum(lines, end["suffix"]):
+        raise section.source(damaged.number if damaged else 0).input_error(
+            "the output of node-files.sh does not match its checksum",
+            why=f"a line was lost, added or changed between lines {section.line} and {last_line}",
+            todo=_REPEAT_ADVICE,
+        )
+    if "error" in values:
+        files = _unread_directory(values["error"])
+    elif damaged is not None and not is_verified:
+        location = section.source(damaged.number)
+        files = _unread_directory(f"{location}: incomplete or damaged output of node-files.sh: {damaged.text[:80]}")
+    else:
+        source = FileSource.VERIFIED if is_verified else FileSource.UNCHECKED
+        files = _parse_files(dict(zip(parts[::2], parts[1::2], strict=True)), source)
+    addresses = tuple(re.findall(r"^inet6? (\S+)$", head, re.MULTILINE))
+    report = NodeReport(section.source(), values.get("hostname", ""), addresses, values["directory"], files)
+    return report, replace(section, command="", line=last_line, text=section.text[end.end() :])
+
+
+def reject_partial_report(section: CommandSection) -> None:
+    """Raise :class:`BadInput` if ``section`` has output of the script that has lost its first line."""
+    if "end of node files" not in section.text and "== ovn" not in section.text:
+        return
+    if match := _FILE_HEADING.search(section.text) or END.search(section.text):
+        source = section.source(section.line + section.text.count("\n", 0, match.start()))
+        raise source.input_error("the start of this output of node-files.sh is missing", todo=_REPEAT_ADVICE)
+
+
+def _parse_files(outputs: Mapping[str, str], source: FileSource) -> NodeFiles:
+    """Parse the script's ``outputs``, which are the descriptions of the files by name."""
     readings: list[FileReading] = []
-    outputs = dict(zip(parts[::2], parts[1::2], strict=True))
     for name, output in outputs.items():
         if database_for_file(name) is not None:
             metadata, _, errors = output.replace("\nlog: ", "\0", 1).partition("\0")
@@ -62,12 +99,7 @@ def parse_node_report(section: CommandSection) -> tuple[NodeReport, CommandSecti
             readings += parse_reading(name, metadata, errors, FileState.UNREAD, fallback, is_summary=True)
     copies = tuple(reading for reading in readings if isinstance(reading, DatabaseCopy))
     problems = tuple(reading for reading in readings if isinstance(reading, FileProblem))
-    files = NodeFiles("", tuple(sorted(outputs)), copies, problems)
-    if "error" in values:
-        files = _unread_directory(values["error"])
-    addresses = tuple(re.findall(r"^inet6? (\S+)$", head, re.MULTILINE))
-    report = NodeReport(section.source(), values.get("hostname", ""), addresses, values["directory"], files)
-    return report, replace(section, command="", line=section.line + text.count("\n") + 1, text=rest)
+    return NodeFiles("", tuple(sorted(outputs)), copies, problems, source=source)
 
 
 def find_failed_logins(section: CommandSection) -> Iterator[NodeReport]:
@@ -86,11 +118,16 @@ def combine_files(
     view: ClusterView, listings: Mapping[str, NodeFiles], reports: Iterable[NodeReport]
 ) -> dict[str, NodeFiles]:
     """Return the files of each node. The script's output takes precedence over a directory listing."""
-    files = {node: replace(listed, problems=tuple(_find_unread(view, listed))) for node, listed in listings.items()}
+    files = {
+        node: replace(listed, problems=tuple(_find_unread(view, listed)), source=FileSource.LISTING)
+        for node, listed in listings.items()
+    }
     for report in reports:
         if not report.directory:
             for name in (item.name for item in view.nodes if report.hostname in (item.name, item.address)):
-                files.setdefault(name, replace(report.files, node=name))
+                known = files.setdefault(name, replace(report.files, node=name))
+                if known.source is FileSource.LISTING:
+                    files[name] = replace(known, problems=(*known.problems, *report.files.problems))
             continue
         node, described = _identify_node(view, report), report.files
         if view.knows(Fact.DIRECTORY) and report.directory.rstrip("/") != view.directory.rstrip("/"):

@@ -20,7 +20,7 @@ from harness.cli.options.common import combine_options, output_options, run_opti
 from harness.cli.options.completion import complete_members
 from harness.cli.output import check_writable, print_message, write_with_fallback
 from harness.cli.suggestions import add_cluster_arguments
-from harness.cluster.preflight import REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.operations._node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
 from harness.procedures import _stop_checks as stop_checks
@@ -65,7 +65,11 @@ class _Answer:
 @click.option(
     "--quick", is_flag=True, help="For polling: skip the file checks and the observation. Then use apply stop."
 )
-@click.option("--permanent", is_flag=True, help="Check that the machines may be deleted, because they are not members.")
+@click.option(
+    "--permanent",
+    is_flag=True,
+    help="Check that the machines may be deleted: they have no member and no last copy.",
+)
 @combine_options(source_options, output_options("text", "json"))
 @click.pass_context
 def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float, **_: object) -> None:
@@ -160,7 +164,7 @@ def _check_files(source: ClusterSource, request: StopRequest) -> _Answer:
     found = snapshot.read(source)
     nodes = stop_checks.resolve_nodes(found.view, request.names)
     if request.is_permanent:
-        checks = [*stop_checks.check_deletion(found.view, nodes), *_refuse_old_input(found)]
+        checks = [*stop_checks.check_deletion(found.view, nodes, (found.files or {}).get), *_refuse_old_input(found)]
     else:
         checks = stop_checks.check_stop(found.view, nodes, found.files, accept_stall=request.accept_stall)
         if stop_checks.select_members(found.view, nodes):
@@ -176,7 +180,9 @@ def _refuse_old_input(found: snapshot.ClusterSnapshot) -> list[Check]:
 
 def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> list[Check]:
     """Return ``checks`` with the refusals and warnings for everything that input files cannot show."""
-    if not found.has_file_checks:
+    passed = [check for check in checks if (check.id, check.verdict) == (stop_checks.RESTART, OK)]
+    restarting = {found.view.name_at(host) for check in passed for host in check.hosts}
+    if not found.has_file_checks or not restarting <= found.checked_nodes:
         seen = "the input does not show that the database files were verified"
         refusal = Check(stop_checks.RESTART, REFUSED, seen, "a damaged file is only noticed at the next start")
         checks = [check for check in checks if check.id != stop_checks.RESTART]
@@ -220,7 +226,7 @@ def _poll_lab(source: ClusterSource, request: StopRequest, wait: float, *, prepa
         view, accept_stall = lab.view(), request.accept_stall
         nodes = stop_checks.resolve_nodes(view, request.names)
         if request.is_permanent:
-            checks = stop_checks.check_deletion(view, nodes)
+            checks = stop_checks.check_deletion(replace(view, accepted=request.accepted), nodes, lab.files)
         elif request.is_quick:
             checks = check_stop_quickly(view, nodes, accept_stall=accept_stall)
         else:

@@ -61,6 +61,8 @@ class ClusterSnapshot:
     """Whether this is the example lab that is shown if the user specifies no cluster."""
     has_file_checks: bool = False
     """Whether the input is a cluster file whose script has verified the database files."""
+    checked_nodes: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The nodes for which the input has the result of a check of both database files."""
 
     @property
     def age(self) -> str:
@@ -161,7 +163,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         view, names or "pasted output", parsed.files, parsed.assumptions, parsed.unread, read_at=collected_at
     )
     has_file_checks = any(collection_time(item.content) and "check-cluster" in item.content for item in texts)
-    snapshot = replace(snapshot, has_file_checks=has_file_checks)
+    snapshot = replace(snapshot, has_file_checks=has_file_checks, checked_nodes=parsed.checked_nodes)
     note = f"{name} is {snapshot.age} old; run collect.sh again just before you change the cluster"
     return replace(snapshot, notes=(note,)) if snapshot.age else snapshot
 

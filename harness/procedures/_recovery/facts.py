@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node
+from harness.cluster._file_source import FileSource
 from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
 from harness.cluster.file_problem import FileState
 from harness.procedures import recover_damaged
@@ -101,6 +102,8 @@ def is_uninspected(files: Files, node: str) -> bool:
     node_files = files.get(node)
     if node_files is None or (node_files.names is None and not node_files.problems):
         return True
+    if node_files.source is FileSource.LISTING:
+        return all(problem.state is not FileState.UNREAD for problem in node_files.problems)
     names = {"", *(database.file for database in DATABASES)}
     return any(problem.state is FileState.DEFERRED and problem.name in names for problem in node_files.problems)
 

@@ -109,9 +109,13 @@ def _back_up_foreign_servers(item: RejoiningNode, files: Files) -> Iterator[Step
     """Yield a backup of each discarded server that responds. Servers that are still joining have nothing to back up."""
     name = item.node.name
     # Check the file names, because an interrupted run may have renamed the files already.
-    file_names = files[name].names if name in files else None
+    node_files = files.get(name)
     for database, status in item.foreign.items():
-        if status is not None and not health.is_joining(status) and (file_names is None or database.file in file_names):
+        if (
+            status is not None
+            and not health.is_joining(status)
+            and (node_files is None or node_files.may_have(database))
+        ):
             yield steps.Backup(database, name)
 
 

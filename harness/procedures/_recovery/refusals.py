@@ -76,9 +76,9 @@ def _find_unknown_databases(view: ClusterView, node: str, files: NodeFiles | Non
     if not view.from_input:
         return []
     known = {database.file for database in DATABASES if node in dict(view.statuses(database))}
-    if files is not None:
+    if files is not None and files.is_inspected:
         known |= {copy.name for copy in files.copies} | {problem.name for problem in files.problems}
-        known |= {db.file for db in DATABASES if files.names is not None and db.file not in files.names}
+        known |= {db.file for db in DATABASES if not files.may_have(db)}
     return [database for database in DATABASES if database.file not in known and view.leader(database) is not None]
 
 

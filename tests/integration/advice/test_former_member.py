@@ -87,3 +87,16 @@ def test_replacing_former_member_with_itself_suggests_adding_it(environment: Cli
     result = environment.run_cli("plan", "replace", FORMER, "--with", FORMER)
     assert (result.code, result.err.strip().endswith(f"ovnswap plan add {FORMER}")) == (2, True), result.err
     assert environment.run_cli("plan", "add", FORMER, "--accept-stall").code == 0
+
+
+def test_machine_with_only_copy_may_reboot_but_not_be_deleted(environment: CliEnvironment) -> None:
+    lab = environment.lab
+    lab.scale(CENTRAL, 0)
+    lab.sleep(60.0)
+    lab.inject(Fault(FaultKind.WIPE, (FIRST, SECOND)))
+    lab.scale(CENTRAL, 2)
+    lab.sleep(400.0)
+    assert [lab.rows(database, FIRST) for database in DATABASES] == [frozenset()] * 2
+    checks = json.loads(environment.run_cli("check", "stop", FORMER, "--permanent", "-o", "json").out)["checks"]
+    assert [check["id"] for check in checks if check["verdict"] == "refused"] == ["LAST-COPY"]
+    assert environment.run_cli("check", "stop", FORMER).code == 0

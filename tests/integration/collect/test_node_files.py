@@ -12,8 +12,10 @@ import pytest
 from harness.addons.pasted.collect import node_script
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import NodeFiles
+from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileState
 from harness.errors import BadInput
+from tests.support.pasted.node_output import add_checksum
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 PODS = """$ kubectl -n kube-system get pod -o wide
@@ -44,7 +46,7 @@ def run_script(directory: Path, programs: dict[str, str]) -> str:
     """Run the script with only basic tools and the shell commands in ``programs`` in PATH."""
     bins = directory.parent / "bin"
     bins.mkdir()
-    for name in ("sh", "grep", "tail", "sed", "ls", "cat", "awk"):
+    for name in ("sh", "grep", "tail", "sed", "ls", "cat", "awk", "sha256sum"):
         (bins / name).symlink_to(str(shutil.which(name)))
     for name, text in programs.items():
         (bins / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -69,6 +71,7 @@ def test_script_describes_intact_and_damaged_files(on_host: bool, directory: Pat
         ("ovnnb_db.db", 1, "192.0.2.12"),
         ("ovnsb_db.db", 1, "192.0.2.12"),
     ]
+    assert files.source is FileSource.VERIFIED
     problems = {problem.name: problem.state for problem in files.problems}
     assert problems == dict.fromkeys(("ovnsb_db.db", "ovnsb_db.db.backup-1"), FileState.DAMAGED)
     assert {path: path.read_bytes() for path in directory.iterdir()} == before
@@ -86,6 +89,6 @@ def test_missing_directory_is_unread_instead_of_empty(tmp_path: Path) -> None:
 
 def test_truncated_output_and_output_from_unknown_machine_are_rejected(directory: Path) -> None:
     output = run_script(directory, BETA | {"pgrep": "exit 1"})
-    for text in (output[: output.index("== ovnsb")], output.replace("192.0.2.12", "192.0.2.99")):
+    for text in (output[: output.index("== ovnsb")], add_checksum(output.replace("192.0.2.12", "192.0.2.99"))):
         with pytest.raises(BadInput):
             read_files(text)

@@ -139,7 +139,7 @@ def test_documented_rotation_allows_deletion_only_after_replacement(operators) -
 def test_deletion_is_refused_while_change_is_unfinished(operators) -> None:
     spare = operators.lab.spec.node_names()[-1]
     operators.killed_at("resume ovn-central", "apply", "replace", C, "--with", spare, "-y", "--no-write-probe")
-    assert refusals(operators, "check", C, "--permanent") == {"LOCK"}
+    assert refusals(operators, "check", C, "--permanent") == {"LOCK", "LAST-COPY"}
 
 
 def test_only_apply_stop_verifies_large_file_in_helper_pod(operators, monkeypatch) -> None:

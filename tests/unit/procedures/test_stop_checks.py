@@ -5,13 +5,17 @@ from __future__ import annotations
 import os
 import re
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
 from harness import executors
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
+from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster._file_source import FileSource
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import WARN, Check
+from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures._node_stop import check_live_stop
@@ -110,7 +114,7 @@ def test_node_may_be_deleted_only_if_leaders_do_not_list_it(create_lab) -> None:
     lab = create_lab()
 
     def may_delete(name: str) -> bool:
-        return is_allowed(check_deletion(lab.view(), [lab.view().node(name)]))
+        return is_allowed(check_deletion(lab.view(), [lab.view().node(name)], lab.files))
 
     assert (may_delete(C), may_delete(D)) == (False, True)
     lab.inject(Fault(FaultKind.NODE_DOWN, (C,)))
@@ -168,6 +172,9 @@ def test_check_stop_reads_collected_file(tmp_path) -> None:
     assert ovnswap("check", "stop", A, B, str(path)).exit_code == ExitCode.REFUSED
     assert error_of(ovnswap("check", "stop", A, str(path), "--wait", "1m"), BadInput)
     assert error_of(ovnswap("apply", "stop", A, str(path)), BadInput)
+    path.write_text(re.sub(r"(?m)^.* check-cluster .*\n", "", text, count=1))
+    codes = [ovnswap("check", "stop", node, str(path)).exit_code for node in (A, B)]
+    assert codes == [ExitCode.REFUSED, ExitCode.OK], "the first member's file check is missing"
     path.write_text(re.sub(r"20\d\d(?=-\d\d-\d\d)", "2021", text))
     assert ovnswap("check", "stop", A, str(path)).exit_code == ExitCode.REFUSED, "the file is too old"
 
@@ -202,3 +209,66 @@ def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int) -> No
 def test_stop_verdict_is_conditional_if_logged_error_has_unknown_age() -> None:
     assert format_stop_verdict([A], [Check("possible-error", WARN, "a message")], None).startswith("GO if ")
     assert format_stop_verdict([A], [], None).startswith("GO: ")
+
+
+RENAMED = "ovnnb_db.db.aside-7"
+OTHER_CLUSTER = DatabaseCopy(Database.NB, RENAMED, "0" * 36, "aaaa", 2, 900, 900, (("aaaa", ClusterSpec().address(A)),))
+
+
+@pytest.mark.parametrize(
+    ("members", "files", "expected"),
+    [
+        (3, NodeFiles("", ()), [True, True]),
+        (3, NodeFiles("", ("ovnsb_db.db",)), [False, False]),
+        (3, NodeFiles("", None), [False, True]),
+        (3, NodeFiles("", (), source=FileSource.LISTING), [False, True]),
+        (3, NodeFiles("", (), source=FileSource.UNCHECKED), [False, True]),
+        (3, NodeFiles("", (RENAMED,)), [True, True]),
+        (1, NodeFiles("", (RENAMED,)), [False, True]),
+        (3, NodeFiles("", (RENAMED,), (OTHER_CLUSTER,)), [False, True]),
+    ],
+)
+def test_deletion_depends_on_files_and_acceptance(create_lab, members, files, expected) -> None:
+    view = create_lab(members).view()
+    node = view.nodes[-1]
+    views = view, replace(view, accepted=(Acceptance(FILE_NOT_VERIFIED, node.name),))
+    inspect = {node.name: replace(files, node=node.name)}.get
+    assert [is_allowed(check_deletion(item, [node], inspect)) for item in views] == expected
+
+
+def test_deletion_without_listing_needs_finished_removal(create_lab) -> None:
+    def may_delete(view, *runs: RunRecord) -> bool:
+        return is_allowed(check_deletion(view, [view.nodes[-1]], None, runs))
+
+    view, removal = create_lab().view(), RunRecord("1", "remove", D, state=DONE)
+    assert may_delete(view, removal, RunRecord("2", "repair", A, state=DONE))
+    assert not may_delete(view, replace(removal, state=STOPPED))
+    assert not may_delete(view, replace(removal, procedure="documented"))
+    assert not may_delete(view, removal, RunRecord("2", "add", D, state=DONE))
+    assert not may_delete(view, removal, RunRecord("2", "recover", A, state=DONE))
+    assert not may_delete(create_lab(1).view(), replace(removal, node=B))
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "listed", "may_stop"),
+    [
+        ("DaemonSet", "ovs-ovn", (), [A, B, C]),
+        ("DaemonSet", "ovs-ovn", (B,), [A, C]),
+        ("DaemonSet", "ovs-ovn", (D,), []),
+        ("Deployment", "kube-ovn-controller", (A, B), [C]),
+    ],
+    ids=["Service", "one member", "no member", "write client"],
+)
+def test_client_drift_refuses_only_stops_that_leave_client_without_server(create_lab, kind, name, listed, may_stop):
+    lab = create_lab()
+    lab.set_env(kind, name, "OVN_DB_IPS", ",".join(map(lab.spec.address, listed)) or "10.96.4.2")
+    lab.sleep(200)
+    for node in (A, B, C):
+        assert refusals(lab, node) == (set() if node in may_stop else {"DRIFT"})
+
+
+def test_service_address_does_not_hide_drift_of_labels(create_lab) -> None:
+    lab = create_lab()
+    lab.set_env("DaemonSet", "ovs-ovn", "OVN_DB_IPS", "10.96.4.2")
+    lab.label_node(D, *lab.spec.label)
+    assert "DRIFT" in refusals(lab, A)

@@ -15,6 +15,7 @@ import subprocess
 from datetime import datetime
 from importlib import resources
 
+from harness.addons.pasted._node_output import update_checksums
 from harness.errors import BadInput
 from harness.util.terminal_text import plain
 
@@ -73,7 +74,7 @@ def redact(text: str, name: str) -> str:
     env = {**os.environ, "known": known[1], "LC_ALL": "C"}
     given = text.replace("\r\n", "\n").encode(errors="surrogateescape")
     done = subprocess.run([awk, program[1]], input=given, env=env, stdout=subprocess.PIPE, check=True)
-    return done.stdout.decode(errors="surrogateescape")
+    return update_checksums(text, done.stdout.decode(errors="surrogateescape"))
 
 
 def collection_time(text: str) -> datetime | None:

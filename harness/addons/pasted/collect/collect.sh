@@ -321,7 +321,7 @@ BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]]
   $0 = "log: " why (RSTART ? substr($0, RSTART, RLENGTH) : "(redacted)")
 }
 /^hostname: / { note($2, "node") }
-/^[-dlcbps][-r][-w][-x]/ { $0 = $1 " " $2 " 0 0 " $5 " " $6 " " $7 " " $8 " " ($9 ~ /^\.?ovn[ns]b/ ? $9 : "other") }
+/^[-dlcbps][-r][-w][-x]/ { entry = NF < 9 ? $NF : $9; $0 = $1 " " $2 " 0 0 " $5 (NF < 9 ? "" : " " $6 " " $7 " " $8) " " (entry ~ /^\.?ovn[ns]b/ ? entry : "other") }
 { line[++count] = $0 }
 /^[{]"kind":/ && !/^[{]"kind":"List"/ { strings($0) }
 {

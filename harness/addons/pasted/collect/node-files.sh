@@ -3,6 +3,7 @@
 #
 # This script is read-only. It prints file names and Raft metadata, but no rows. Add its output to ovnswap's input.
 
+export LC_ALL=C QUOTING_STYLE=literal # The output of ls must not depend on the settings of the user.
 directory=${1:-/etc/origin/ovn}
 fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| [0-9]{4}-[0-9: -]{14}'
 
@@ -57,16 +58,22 @@ if [ -n "$free" ]; then
   ulimit -v "$((free * 3 / 4))" 2>/dev/null
 fi
 
-echo '$ ovnswap-node-files'
-echo "hostname: $(hostname)"
-ip addr show | grep -oE 'inet6? [0-9a-f.:]+'
-echo "directory: $directory"
-if names=$(ls "$directory" 2>&1); then
-  for name in $(echo "$names" | grep -E '^ovn[ns]b_db[A-Za-z0-9._-]*$'); do
-    echo "== $name"
-    case $name in ovnnb_db.db* | ovnsb_db.db*) describe "$directory/$name" ;; esac
-  done
-else
-  echo "$names" | sed 's/^/error: /'
-fi
-echo 'end of node files'
+report() {
+  echo "hostname: $(hostname)"
+  ip addr show | grep -oE 'inet6? [0-9a-f.:]+'
+  echo "directory: $directory"
+  if names=$(ls "$directory/" 2>&1); then
+    for name in $(echo "$names" | grep -E '^ovn[ns]b_db[A-Za-z0-9._-]*$'); do
+      echo "== $name"
+      case $name in ovnnb_db.db* | ovnsb_db.db*) describe "$directory/$name" ;; esac
+    done
+  else
+    echo "$names" | sed 's/^/error: /'
+  fi
+}
+
+# The checksum reveals lines that were lost or changed. It omits extra spaces and error messages.
+output=$(report)
+sum=$(printf '%s\n' "$output" | sed '/^log:/d; s/^error:.*/error/; s/  */ /g; s/^ //; s/ $//' |
+  sha256sum | grep -oE '^[0-9a-f]{16}')
+printf '%s\n' '$ ovnswap-node-files' "$output" "end of node files${sum:+, checksum $sum}"

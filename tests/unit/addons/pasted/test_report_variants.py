@@ -162,12 +162,13 @@ LONG_LISTING = "total 2M\n" + "".join(f"-rw-r----- 1 root root 812K May  4 08:00
         "$ ssh root@{} 'ls /etc/origin/ovn -al'",
     ],
 )
-def test_long_listings_limit_node_script_to_node_with_files(command: str) -> None:
+def test_long_listings_lead_to_node_script_on_every_node(command: str) -> None:
     listings = (f"{command.format(node)}\n" + (LONG_LISTING if node == "ctl-b" else "total 0\n") for node in PODS)
     cluster = read(CRASHING + "".join(listings))
     with pytest.raises(BadInput) as caught:
         recover(cluster.view, (), "", (cluster.files or {}).get)
-    assert format_node_script(cluster.view, ["ctl-b"]) in caught.value.todo
+    assert format_node_script(cluster.view, PODS) in caught.value.todo
+    assert [node for node, files in cluster.files.items() if files.databases] == ["ctl-b"]
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from harness.procedures.remedies import RemedyFinder, diagnose
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
 from tests.support.messages import mentions
+from tests.support.pasted.node_output import add_checksum, remove_checksums
 from tests.support.views import healthy
 
 NB, SB = Database.NB, Database.SB
@@ -46,7 +47,7 @@ def node_files(node: str, files: dict[str, str], index: int = 40, network: str =
             lines += [f" server_id: aaa{NODES[node][-1]}", f" prev_servers: {members}"]
             lines += [" term: 3", f" index: {index}", f" commit_index: {index}"]
         lines += ["exit 0"] if state == INTACT else ["exit 1", f"log: ovsdb-tool: syntax error: {name}: parse error"]
-    return "\n".join([*lines, "end of node files\n"])
+    return add_checksum("\n".join([*lines, "end of node files\n"]))
 
 
 def on_every_node(nb: str, sb: str, **options: str) -> str:
@@ -139,11 +140,13 @@ def test_directory_listings_lead_to_node_script_and_then_to_plan(holder: str) ->
         f"root@{node}:~# ls /etc/origin/ovn\n" + f"{NB.file}  {SB.file}\n" * (node == holder) for node in NODES
     )
     with pytest.raises(BadInput) as caught:
-        plan(listings, copy=holder)
+        plan(listings)
     inline = find_tag(caught.value.todo, InlineCommand)
     assert inline is not None
-    assert [node for node in NODES if mentions(inline.command.replace(";", " "), node)] == [holder]
-    recovery = plan(listings, node_files(holder, {NB.file: INTACT, SB.file: INTACT}), copy=holder)
+    assert [node for node in NODES if mentions(inline.command.replace(";", " "), node)] == list(NODES)
+    described = node_files(holder, {NB.file: INTACT, SB.file: INTACT})
+    assert [check.id for check in plan(listings, described, copy=holder).refusals] == ["AWAY"]
+    recovery = plan(listings, described, *(node_files(node, {}) for node in NODES if node != holder), copy=holder)
     assert {(steps.FoundCluster, database, holder) for database in (NB, SB)} <= changed_files(recovery)
 
 
@@ -387,3 +390,45 @@ def test_member_missing_from_one_database_is_not_inferred_to_be_leaving(
     assert RemedyFinder(view, {}.get).find_remaining_change() is None
     unlabeled = replace(view, nodes=(*view.nodes[:2], replace(view.nodes[2], labels={})))
     assert RemedyFinder(unlabeled, {}.get).find_remaining_change().node == view.nodes[2].name
+
+
+def recovery_advice(text: str, *, knows_directory: bool = True) -> str:
+    cluster = read_cluster([Text("input", pod_table() + text)])
+    view = replace(cluster.view, unknown=cluster.view.unknown - {Fact.DIRECTORY}) if knows_directory else cluster.view
+    with pytest.raises(BadInput) as caught:
+        recover(view, (), "", cluster.files.get)
+    return caught.value.todo
+
+
+@pytest.mark.parametrize(
+    "last",
+    [
+        "$ ssh cat ls -l /etc/origin/ovn\n总计 8\n-rw-r----- 1 ovn ovn 7311  3月14日 09:26 ovnnb_db.db\n",
+        "$ ssh cat ls -l /etc/origin/ovn\ntotal 0\n",
+        "$ ssh cat ls /etc/origin/ovn\novnnb_db.db\novnnb_db.db.backup-17\n",
+        remove_checksums(node_files("cat", {})),
+    ],
+    ids=["Chinese date", "empty listing", "saved copy next to unread file", "no checksum"],
+)
+def test_advice_replaces_no_files_without_verified_output_of_every_node(last: str) -> None:
+    others = node_files("ant", {}) + node_files("bee", {})
+    advice = recovery_advice(others + last)
+    assert not has_tag(advice, Advice.NO_COPY)
+    assert find_tag(advice, InlineCommand).command.startswith("for n in cat;")
+    assert has_tag(recovery_advice(others + last + node_files("cat", {})), Advice.NO_COPY)
+
+
+def test_empty_directories_prove_nothing_if_database_directory_is_unknown() -> None:
+    advice = recovery_advice("".join(node_files(node, {}) for node in NODES), knows_directory=False)
+    assert "get deployment" in find_tag(advice, InlineCommand).command
+
+
+def test_recover_does_not_create_empty_sb_from_listing() -> None:
+    described = "".join(node_files(node, {NB.file: INTACT}) for node in ("ant", "bee"))
+    assert "for n in cat;" in recovery_advice(f"{described}$ ssh cat ls /etc/origin/ovn\n{NB.file}\n")
+    assert "EMPTY-SB" in {check.id for check in plan(described, node_files("cat", {NB.file: INTACT})).checks}
+
+
+@pytest.mark.parametrize("text", [SEPARATE_COPIES, on_every_node(INTACT, TORN)], ids=["rebuild", "damaged sb"])
+def test_output_without_checksum_gives_same_plan(text: str) -> None:
+    assert plan(remove_checksums(text)) == plan(text)

@@ -1,0 +1,85 @@
+"""Decide whether a machine that is not a member may hold the only copy of a database."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, health
+from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster._file_source import FileSource
+from harness.cluster.database_copy import copies_ahead
+from harness.cluster.file_reading import database_for_file
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.run_record import DONE, RunRecord
+from harness.procedures.recover_errors import format_node_script
+from harness.util.quoting import clean
+
+_LAST_COPY = "LAST-COPY"
+_RISK = "if the members have lost their disks and started empty databases, this machine may have the only copy"
+
+
+def check_files_before_deletion(
+    view: ClusterView, node: Node, files: NodeFiles | None, runs: Sequence[RunRecord]
+) -> Check:
+    """Check that deleting ``node`` destroys no data that the running databases may lack. Both must have a leader."""
+    files = files or NodeFiles(node.name, None)
+    names = [name for name in files.names or () if database_for_file(name) is not None]
+    describe = f"ovnswap collect | sh >cluster.txt; {format_node_script(view, [node.name])} >>cluster.txt"
+    if in_place := [database.file for database in DATABASES if database.file in names]:
+        seen = f"{node.name} has database files that were not set aside: {', '.join(in_place)}"
+        todo = f"compare them with the running cluster, and follow the advice: {describe}; ovnswap status cluster.txt"
+        return Check(_LAST_COPY, REFUSED, seen, _RISK, todo, hosts=(node.address,))
+    # Since Kube-OVN 1.13, usually no pod on a former member mounts the directory, and a check must not create one.
+    if files.names is None and (removal := _find_removal(view, node, runs)) is not None:
+        seen = f"the files on {node.name} were not listed, but run {clean(removal.run_id)} has removed its member"
+        return Check(
+            _LAST_COPY, WARN, seen, "the other members had the data when that run ended", hosts=(node.address,)
+        )
+    if files.names is None or files.source is not FileSource.VERIFIED:
+        causes = [f" ({problem.error})" for problem in files.problems if not problem.name]
+        seen = f"cannot verify that {node.name} has no database files{''.join(causes)}"
+        fix = f"check the cluster file from these commands: {describe}" if node.ready else "start the node again"
+        return _refuse_unless_accepted(view, node, seen, fix)
+    if not names:
+        return Check(_LAST_COPY, OK, f"{node.name} has no database files")
+    seen = f"{node.name} has database files that were set aside: {clean(', '.join(names))}"
+    if any(_may_need_renamed_files(view, files, database) for database in DATABASES):
+        return _refuse_unless_accepted(view, node, seen, "move these files to another machine")
+    return Check(_LAST_COPY, WARN, seen, "they will be deleted with the machine", hosts=(node.address,))
+
+
+def _find_removal(view: ClusterView, node: Node, runs: Sequence[RunRecord]) -> RunRecord | None:
+    """Return the finished run that removed ``node``, unless there is a sign that the data was replaced since."""
+    for database in DATABASES:
+        members = health.member_hosts(view, database)
+        if len(members) == 1 or set(members) != set(view.node_ips):
+            return None
+    for run in reversed(runs):
+        if run.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE):
+            return None
+        if node.name in (run.node, run.spare, *run.members):
+            is_removal = run.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and run.node == node.name
+            return run if is_removal and (run.state, run.procedure) == (DONE, ProcedureName.GUARDED) else None
+    return None
+
+
+def _may_need_renamed_files(view: ClusterView, files: NodeFiles, database: Database) -> bool:
+    """Check whether the running ``database`` may have lost its data after ``files`` were set aside.
+
+    A file that was not read counts only if the database has a single member, as after a bootstrap on an empty disk.
+    """
+    read = {copy.name: replace(copy, name=database.file, node=files.node) for copy in files.copies}
+    if copies_ahead(view, database, read.values()):
+        return True
+    has_unread = any(database_for_file(name) is database and name not in read for name in files.names or ())
+    return has_unread and len(health.members(view, database)) == 1
+
+
+def _refuse_unless_accepted(view: ClusterView, node: Node, seen: str, fix: str) -> Check:
+    acceptance = Acceptance(FILE_NOT_VERIFIED, node.name)
+    if acceptance in view.accepted:
+        return Check(_LAST_COPY, WARN, seen, f"accepted with {acceptance.option}", hosts=(node.address,))
+    todo = f"if you do not need the data on this machine, add {acceptance.option}; otherwise, {fix}"
+    return Check(_LAST_COPY, REFUSED, seen, _RISK, todo, hosts=(node.address,))
