@@ -27,6 +27,8 @@ def find_discarded_rows(disks: Disks, code: int, stdout: str, stderr: str) -> Ro
             discarded |= {(node, db) for node, db in disks if db == step["database"]}
         elif step["step"] in ("SetAside", "SetOldAside", "ClearFiles", "RemoveDirectory"):
             discarded |= {(node, db) for node, db in disks if node == step["node"] and db == step.get("database", db)}
+    if "steps" in result:  # A refused plan lists its commands too, but they are not advice.
+        stdout = json.dumps(result["checks"], indent=1)
     for condition in _IF_LOST.finditer(stdout):
         # The operator knows that a node's disk still exists, but only if the advice names that node.
         if any(rows and node in re.split(r",? ", condition[1]) for (node, _), rows in disks.items()):
