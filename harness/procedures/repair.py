@@ -331,8 +331,8 @@ def _find_unresponsive_members(
 
 def _back_up_foreign_copies(node: Node, foreign: list[Database], files: Files) -> list[Step]:
     """Return backups of the second clusters that ``node`` serves, unless their files were already renamed."""
-    names = files[node.name].names if node.name in files else None
-    return [Backup(database, node.name) for database in foreign if names is None or database.file in names]
+    known = files.get(node.name)
+    return [Backup(database, node.name) for database in foreign if known is None or known.may_have(database)]
 
 
 def _stop_and_kick_servers(

@@ -255,7 +255,7 @@ def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) ->
         [candidate for candidate in files.copies if candidate.name == database.file],
     )
     is_same = authority is not None and any(copy.cluster_id == authority[1].cluster_id for copy in read)
-    return database.file not in files.names or is_same or bool(read and read[0].members and view.leader(database))
+    return not files.may_have(database) or is_same or bool(read and read[0].members and view.leader(database))
 
 
 def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:

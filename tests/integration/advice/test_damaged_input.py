@@ -34,5 +34,5 @@ def test_checker_reports_loss_if_input_hides_best_copy_behind_valid_checksum(kin
         forged = add_checksum(re.sub(r"(term|index): \d+", r"\1: 1", report))
     else:
         forged = add_checksum(report.partition("== ovnsb" if kind == "last sb" else "== ")[0] + "end of node files")
-    assert not follow_advice(outage, "plan recover", outage.text)
+    assert not any(follow_advice(outage, command, outage.text) for command in outage.commands)
     assert find_harmful_commands(outage, outage.text, outage.text.replace(report, forged))

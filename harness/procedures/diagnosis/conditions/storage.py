@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Report, health
 from harness.cluster._file_cluster_id import has_other_cluster_id
-from harness.cluster.database_copy import is_foreign
+from harness.cluster.database_copy import is_foreign, reason_to_keep_files
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
@@ -236,6 +236,8 @@ def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
         if not names or node.address in members or node.address in view.node_ips:
             continue
         todo, commands = _advise_on_leftover_files(view, node.name, files[node.name])
+        if reason_to_keep_files(view, files.get, node.name):
+            todo, commands = "keep the files until you have decided which data to keep (see LAST-COPY)", ()
         is_leftover = any(is_foreign(view, replace(copy, node=node.name)) for copy in files[node.name].copies)
         origin = "; the files belong to another Kubernetes cluster" if is_leftover else ""
         yield Observation(
@@ -257,7 +259,7 @@ def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) ->
     if any(view.leader(database) is None for database in DATABASES):
         return "keep the files until both databases have a leader, because they may be the last copy of the data", ()
     unread = {problem.name for problem in files.problems if problem.state is not FileState.DAMAGED}
-    if any(database.file in unread for database in DATABASES):
+    if not files.is_inspected or any(database.file in unread for database in DATABASES):
         todo = (
             "compare the files with the running cluster before you move them, because they may have rows that it "
             f"lacks (a plan to add {node} does this for you). These commands do not change the cluster. They use "
