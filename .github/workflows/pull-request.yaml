@@ -3,6 +3,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_call: # release.yaml requires these jobs for a tag.
 permissions: {contents: read}
 jobs:
   test-all:
@@ -27,6 +28,11 @@ jobs:
   gate: # Gate the built-in procedures.
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # Each shard needs a quarter of the first round, so the budget is also enough on a slow runner.
+    strategy:
+      fail-fast: false
+      matrix: {shard: [1, 2, 3, 4]}
+    env: {SHARD: "${{ matrix.shard }}/${{ strategy.job-total }}"}
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
@@ -34,7 +40,14 @@ jobs:
       - run: make venv
       - run: >-
           .venv/bin/ovnswap gate guarded --time-budget 24m --share-budget --at-least first-round --corpus scenarios/corpus
-          --replays 0 --report gate-report -o github
+          --shard "$SHARD" --replays 0 --report gate-report -o github
       - if: always()
         uses: actions/upload-artifact@v7
-        with: {name: gate, path: gate-report}
+        with: {name: "gate-${{ matrix.shard }}", path: gate-report}
+  image: # Build the Dockerfile with its default base image.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+      - run: docker build -t ovnswap .
+      - run: docker run --rm --network none ovnswap plan remove kube-ovn-control-plane3

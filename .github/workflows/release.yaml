@@ -9,6 +9,8 @@ permissions: {contents: read}
 defaults:
   run: {shell: bash}
 jobs:
+  tests:
+    uses: ./.github/workflows/pull-request.yaml
   pure:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -70,7 +72,7 @@ jobs:
       - uses: actions/upload-artifact@v7
         with: {name: dist-one-file, path: dist/ovnswap-x86_64, if-no-files-found: error}
   assemble:
-    needs: one-file
+    needs: [tests, one-file]
     if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 10

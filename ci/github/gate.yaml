@@ -1,10 +1,11 @@
 # On every pull request, run your scenarios and gate each changed runbook, saved plan and Python procedure.
 # `ovnswap init` writes this file to .github/workflows/, and the script that it calls to ci/gate.sh.
 # Set OVNSWAP to the source from which you install ovnswap, and RUNBOOKS to the directory that is gated.
+# Replace TAG with a release tag or a commit, because a new release can change the verdicts.
 name: ovnswap
 on: [pull_request]
 permissions: {contents: read}
-env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git"}
+env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git@TAG"}
 jobs:
   scenarios:
     runs-on: ubuntu-24.04
