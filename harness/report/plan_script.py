@@ -9,11 +9,13 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
 
 from harness.cluster import CENTRAL, ClusterView, Fact
+from harness.cluster._copy_scripts import PRINT_BACKUP
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.procedures._note_timing import NoteTiming, select_notes
@@ -308,6 +310,7 @@ def _find_calls(text: str) -> list[str]:
 def _load_functions() -> dict[str, str]:
     directory = resources.files(__package__).joinpath("plan_functions")
     text = "\n".join(directory.joinpath(f"{name}.sh").read_text(encoding="utf-8") for name in _FUNCTION_FILES)
+    text = text.replace("@PRINT_BACKUP@\n", textwrap.indent(PRINT_BACKUP, "    "))
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}
 
 

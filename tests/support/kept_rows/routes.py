@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import tempfile
 from contextlib import closing
-from importlib import resources
 from pathlib import Path
 from unittest.mock import patch
 
@@ -18,6 +17,7 @@ from harness.cluster.database_copy import LAST_COPY
 from harness.executors.kube import node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 from harness.procedures.steps import Backup, FoundCluster
+from harness.report.plan_script import _load_functions
 from tests.support.kept_rows.servers import Server, host, run, wait_until, without_uuids
 from tests.support.views import healthy
 
@@ -73,7 +73,7 @@ def printed_backup_command():
 
 def plan_script_backup_command():
     """Return the command that plan.sh runs in the container to back up nb."""
-    text = resources.files("harness.report").joinpath("plan_functions/backup.sh").read_text(encoding="utf-8")
+    text = _load_functions()["back_up"]
     return ["sh", "-c", re.search(r"copy='([^']*)'", text)[1], "sh", NB.value, NB.schema]
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 import subprocess
-from importlib import resources
 from pathlib import Path
 
 import pytest
@@ -13,7 +12,7 @@ import pytest
 from harness.cluster import Database, raft_status
 from harness.cluster.addresses import host_of
 from harness.procedures.steps import RestartOutdated
-from harness.report.plan_script import required_functions
+from harness.report.plan_script import _load_functions, required_functions
 from tests.support.messages import mentions
 from tests.support.views import healthy
 
@@ -236,8 +235,7 @@ def test_health_check_reports_second_cluster_on_node_that_is_not_member(ignored:
 
 
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
-    files = resources.files("harness.report").joinpath("plan_functions").iterdir()
-    functions = "".join(file.read_text(encoding="utf-8") for file in files)
+    functions = "\n".join(_load_functions().values()) + "\n"
     env = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "PS1": "", "PS2": ""}
     command = ["bash", "--norc", "--noediting", "-i"]
     pasted = subprocess.run(
