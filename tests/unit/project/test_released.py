@@ -21,8 +21,11 @@ import pytest
 
 from harness import compat
 from harness.cli import cli
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.plan import load
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case
 from scenarios import support
 from tests.support.cli import OLD_NODE, SIM, ovnswap
 from tests.support.paths import RELEASED_DIR, ROOT
@@ -268,3 +271,15 @@ def test_saved_plan_loads_without_losing_fields(path: Path) -> None:
 def test_saved_plan_applies(tmp_path: Path) -> None:
     saved = str(RELEASED_DIR / "plans" / "guarded-remove.json")
     assert ovnswap("apply", saved, *SIM, env={"XDG_STATE_HOME": str(tmp_path)}).exit_code == ExitCode.OK
+
+
+def test_mutation_scoring_from_first_manual_still_runs() -> None:
+    from harness.search import power, trial
+
+    case = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec())
+    assert [len(variant.hits) for variant in power.cases(case, 2)] == [0, 0, 0, 1, 1]
+    mutations = power.all_mutations(case)
+    harmful = next(name for name in mutations if name.startswith("drop") and "Remove" in name)
+    assert power.fate(harmful, [trial.run(case)]).killed_by
+    first = next(power.score(case, faults=0))
+    assert (first.mutation, first.killed_by, first.runs) == (mutations[0], "", 3)
