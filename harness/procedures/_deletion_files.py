@@ -14,7 +14,7 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RunRecord
 from harness.procedures.recover_errors import format_node_script
-from harness.util.quoting import clean
+from harness.util.quoting import clean, word
 
 _LAST_COPY = "LAST-COPY"
 _RISK = "if the members have lost their disks and started empty databases, this machine may have the only copy"
@@ -40,7 +40,8 @@ def check_files_before_deletion(
     if files.names is None or files.source is not FileSource.VERIFIED:
         causes = [f" ({problem.error})" for problem in files.problems if not problem.name]
         seen = f"cannot verify that {node.name} has no database files{''.join(causes)}"
-        fix = f"check the cluster file from these commands: {describe}" if node.ready else "start the node again"
+        recheck = f"ovnswap check stop {word(node.name)} --permanent cluster.txt"
+        fix = f"list its files and check again: {describe}; {recheck}" if node.ready else "start the node again"
         return _refuse_unless_accepted(view, node, seen, fix)
     if not names:
         return Check(_LAST_COPY, OK, f"{node.name} has no database files")

@@ -283,6 +283,13 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
     rows = tuple(row for row in rows if row.whole)
     if not rows and not partly:
         check_databases_are_local(facts)
+        central = find_central_object(facts, namespace)
+        if central is not None and central.item.get("spec", {}).get("replicas") == 0:
+            raise BadInput(
+                f"{CENTRAL} is scaled to 0; before you scale it up, check the files of the first node in NODE_IPS",
+                why="without its files, that node bootstraps empty databases",
+                todo="input files without pods are not enough for a plan, so run ovnswap plan recover --backend kube",
+            )
         raise BadInput("no ovn-central pod found in the input", todo=todo)
     # Pod objects have absolute timestamps, but the view needs times relative to now. Take "now" to be the time of the
     # newest listing, or of the latest Ready transition if that is later.
@@ -431,6 +438,8 @@ def _reports(
     reports = report_stopped_containers(members.reports(facts.answers, place), pods, facts.without_container)
     reports = report_failed_queries(reports, (row.pod for row in listed), facts.failed_requests)
     if hosts is not None:
+        if not reports:
+            _check_any_node_is_ready(listed, nodes)
         _check_both_databases(facts, reports, hosts, namespace)
     reports = members.with_storage(reports, facts.storage, facts.answers, place)
     # A server that was not queried is assumed to be up if its peers heard from it recently. That is wrong if its pod
@@ -449,6 +458,15 @@ def _reports(
     if listed:
         _check_servers_have_pods(reports, listed, nodes, namespace)
     return reports
+
+
+def _check_any_node_is_ready(listed: Sequence[PodRow], nodes: Sequence[Node]) -> None:
+    """Raise :class:`BadInput` if every ovn-central pod is on a NotReady node, where no status can be queried."""
+    names = {row.pod.node for row in listed if row.pod.app == CENTRAL}
+    hosts = [node for node in nodes if node.name in names]
+    if hosts and not any(node.ready for node in hosts):
+        todo = f"start {join_names(node.name for node in hosts)} again, then collect the input again"
+        raise BadInput(f"all nodes of {CENTRAL} are NotReady", why="their servers cannot be queried", todo=todo)
 
 
 def _check_both_databases(facts: PastedFacts, reports: Sequence[Report], hosts: int, namespace: str) -> None:
