@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import fields, replace
+from pathlib import Path
 
 import pytest
 
@@ -254,7 +256,7 @@ def test_run_uses_every_argument_that_changes_commands(cls, monkeypatch):
         executor.compare(database, file)
         return RowDifference({"ACL": TableDifference(added=1)}, file.encode())
 
-    monkeypatch.setattr(_restore, "_require_unchanged_backup", lambda *_: None)
+    monkeypatch.setattr(_restore, "_open_unchanged_backup", lambda file, _digest: nullcontext(Path(file)))
     monkeypatch.setattr(_restore, "compare_with_backup", compare_with_backup)
     step = build_sample(cls)
     bases = [step, *(replace(step, **{name: value}) for name, value in OTHER_BASES if name in step.as_dict())]
