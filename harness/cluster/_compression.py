@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -40,9 +41,11 @@ def read_beginning(path: Path) -> bytes:
 def decompress(path: Path, max_bytes: int) -> Iterator[Path]:
     """Yield a temporary, decompressed copy of the backup ``path``, or ``path`` itself if it is not compressed.
 
-    A :class:`BadInput` from the ``with`` block names ``path`` instead of the copy.
+    A :class:`BadInput` from the ``with`` block names ``path`` instead of the copy. A file that already exceeds
+    ``max_bytes`` is yielded unopened, so that the caller's size check refuses it.
     """
-    if not detect_compression(path):
+    is_oversized = os.path.isfile(path) and os.path.getsize(path) > max_bytes
+    if is_oversized or not detect_compression(path):
         yield path
         return
     with ExitStack() as cleanup:

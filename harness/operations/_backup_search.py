@@ -28,7 +28,8 @@ def find_backups(directory: Path) -> tuple[list[Path], dict[Path, str]]:
                 reasons[Path(parent, name)] = "symbolic link to a directory"
         subdirectories[:] = [name for name in subdirectories if Path(parent, name) not in reasons]
         for name in names:
-            if name != LOCK_FILE:
+            # ovnswap and ovsdb-tool leave empty lock files next to the backups.
+            if name != LOCK_FILE and not name.endswith(".~lock~"):
                 reasons[Path(parent, name)] = _find_skip_reason(Path(parent, name))
     backups = sorted(path for path, reason in reasons.items() if not reason)
     return backups, {path: reason for path, reason in sorted(reasons.items()) if reason}

@@ -65,7 +65,7 @@ def test_verify_lists_every_skipped_path(tmp_path):
         ovsdb-tool join-cluster ovnnb_db.hdr OVN_Northbound tcp:127.0.0.1:1 tcp:127.0.0.1:2"""
     (tmp_path / "schema").write_text('{"name": "Open_vSwitch", "tables": {}}')
     subprocess.run(commands, shell=True, check=True, cwd=tmp_path)
-    others = {str(path) for path in tmp_path.iterdir() if path.name != "north"}
+    others = {str(path) for path in tmp_path.iterdir() if path.name != "north" and path.suffix != ".~lock~"}
     code, checks = verify(tmp_path)
     assert code == 0
     assert {check["seen"] for check in checks if check["id"] == "SKIPPED"} == others
