@@ -8,7 +8,7 @@ Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a datab
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
@@ -117,16 +117,28 @@ def check_other_members(
     return Problem(problems[0], why=why) if problems else None
 
 
+def _find_full_id(entry: ServerEntry, addresses: Mapping[str, str]) -> str | None:
+    """Return the only server ID in ``addresses`` that matches ``entry``, or None.
+
+    The host must match too, because another member's ID may start with the same four digits.
+    """
+    host = host_of(entry.address)
+    matching = [sid for sid, address in addresses.items() if sid.startswith(entry.sid4) and host_of(address) == host]
+    return matching[0] if len(matching) == 1 else None
+
+
 def check_removal_keeps_quorum(
     view: ClusterView, database: Database, removed_servers: Iterable[ServerEntry]
 ) -> Problem | None:
     """Return a problem if the live members would not form a quorum after the removal of ``removed_servers``."""
-    removed = {entry.sid4 for entry in removed_servers}
-    remaining = [entry for entry in health.members(view, database) if entry.sid4 not in removed]
+    removed = {(entry.sid4, entry.address) for entry in removed_servers}
+    remaining = [entry for entry in health.members(view, database) if (entry.sid4, entry.address) not in removed]
     responding = {
-        status.server_id[:4] for _, status in view.statuses(database) if status.is_member and status.has_leader
+        status.server_id: status.address
+        for _, status in view.statuses(database)
+        if status.is_member and status.has_leader
     }
-    alive = sum(entry.sid4 in responding for entry in remaining)
+    alive = sum(_find_full_id(entry, responding) is not None for entry in remaining)
     if remaining and alive >= majority(len(remaining)):
         return None
     seen = (
@@ -220,10 +232,12 @@ class RemoveStale(Goal):
         )
 
     def _find_server_id(self, view: ClusterView, entry: ServerEntry) -> str:
-        matching = [
-            status.server_id for _, status in view.statuses(self.database) if status.server_id.startswith(entry.sid4)
-        ]
-        return matching[0] if len(matching) == 1 else entry.sid4
+        """Return the ID that the server reports. Fall back to its short ID if unique, or else to its address."""
+        reported = {status.server_id: status.address for _, status in view.statuses(self.database)}
+        if full_id := _find_full_id(entry, reported):
+            return full_id
+        same_prefix = [member for member in health.members(view, self.database) if member.sid4 == entry.sid4]
+        return entry.address if len(same_prefix) > 1 else entry.sid4
 
     def blocked(self, view: ClusterView) -> Problem | None:
         # Stale IDs on other hosts must not block this removal.
@@ -253,10 +267,8 @@ class RemoveStale(Goal):
         if host_of(leader[1].address) == self.address and stale[0].is_self:
             seen = f"{self.node} is still the leader of {self.database}: the leadership transfer failed"
             raise StepFailed(seen, todo="wait a minute, then rerun this command")
-        in_file = [sid for sid in executor.configuration(self.database, leader[0]) if sid.startswith(stale[0].sid4)]
-        reply = executor.kick(
-            self.database, leader[0], in_file[0] if len(in_file) == 1 else self._find_server_id(view, stale[0])
-        )
+        in_file = _find_full_id(stale[0], executor.configuration(self.database, leader[0]))
+        reply = executor.kick(self.database, leader[0], in_file or self._find_server_id(view, stale[0]))
         if not reply.ok:
             raise StepFailed(
                 f"failed to kick {stale[0].sid4} from {self.database}: {reply.text}",
