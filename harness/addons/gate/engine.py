@@ -68,6 +68,10 @@ GateProgressCallback = Callable[[str, int, int], None]
 """A progress callback, called after each run with the stage name and the total numbers of runs and failures."""
 
 
+def _ignore_failure(_number: int, _run: RunSummary) -> None:
+    """Do nothing. Unlike a lambda, this function can be pickled for the worker processes of ``gate --mutants``."""
+
+
 @dataclass(frozen=True, slots=True)
 class GateSettings:
     """Options of the gate.
@@ -98,7 +102,7 @@ class GateSettings:
     min_coverage: str | None = None
     selection: CaseSelection = ALL_CASES
     pool: Executor | None = None
-    on_first_failure: Callable[[int, RunSummary], None] = lambda number, run: None
+    on_first_failure: Callable[[int, RunSummary], None] = _ignore_failure
     is_budget_strict: bool = True
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
