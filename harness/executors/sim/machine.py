@@ -251,13 +251,13 @@ class SimulatedMachine(BaseMachine):
         return renamed
 
     def _find_disk(self, database: Database, source: str) -> Disk | None:
-        return self.renamed_files.get(source) or self.disks.get(database)
+        return self.disks.get(database) if source == database.file else self.renamed_files.get(source)
 
     def check_conversion(self, database: Database, source: str) -> Reply:
         """Check that :meth:`bootstrap_cluster` can convert the file ``source`` without losing rows. Change nothing."""
         disk = self._find_disk(database, source)
         if disk is None or disk.joining:
-            return Reply(1, f"ovsdb-tool: {database.file}: not a database that has joined a cluster")
+            return Reply(1, f"ovsdb-tool: {source}: not a database that has joined a cluster")
         if gap := find_gap(disk):
             return Reply(1, f"{source} has a gap in its log: {gap}")
         result = load(database_files.rows([disk]))
