@@ -65,6 +65,15 @@ def pytest_sessionstart() -> None:
         signal.signal(signal.SIGHUP, lambda *_: None)
 
 
+def pytest_collection_finish() -> None:
+    """Keep ``make nightly-coverage`` from tracing the programs that tests start.
+
+    Tests kill such programs, run them in a sandbox, and check their imports and output. The xdist controller does not
+    collect tests, so it keeps the variable for its workers.
+    """
+    os.environ.pop("COVERAGE_PROCESS_START", None)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_logstart() -> None:
     """Collect the previous test's garbage, and exclude all surviving objects from later collections.

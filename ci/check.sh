@@ -10,7 +10,7 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate sim ovsdb other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
+NIGHTLY_PARTS=(lint compiled gate sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
 OWN_PARTS="needs_compiled or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
@@ -158,6 +158,32 @@ nightly_sim() {
 nightly_ovsdb() {
   system_packages || return 0
   stage "all tests on real ovsdb-server" run_on_real_servers ovsdb nightly "real_ovsdb and not ($OWN_PARTS)"
+}
+
+# coverage.py starts with the interpreter, so it also counts the lines that run while pytest imports its plugins.
+with_coverage() { # with_coverage COMMAND...
+  local -x COVERAGE_PROCESS_START=$PWD/pyproject.toml PYTEST_TIMEOUT=1800 # Traced tests are several times slower.
+  "$@"
+}
+
+# This part uses the fixed sample and seeds of `make test-all`, so that the reports of two commits are comparable.
+nightly_coverage() {
+  local markers="not real_ovsdb" report=$REPORTS/coverage seed_options=()
+  local -x OVN_SAMPLE='' OVN_PROFILE=ovn-pr
+  system_packages || return 0
+  api_server || markers+=" and not needs_api_server"
+  local -x COVERAGE_FILE=$PWD/$report/data
+  mkdir -p $report
+  stage "coverage without real ovsdb-server" with_coverage run_simulated coverage-sim all "$markers"
+  stage "coverage on real ovsdb-server" with_coverage run_on_real_servers coverage-ovsdb all real_ovsdb
+  stage "coverage report" write_coverage_report $report
+}
+
+write_coverage_report() { # write_coverage_report DIRECTORY
+  python -m coverage combine --quiet &&
+    python -m coverage report --show-missing >"$1/report.txt" &&
+    sed -n '1p;$p' "$1/report.txt" &&
+    python -m coverage html --directory "$1/html"
 }
 
 nightly_other_ovs() {

@@ -134,7 +134,7 @@ def test_ci_runs_kind_only_if_images_exist(checkout: Path, has_images: bool) -> 
 def test_nightly_run_has_one_job_for_each_nightly_marker(checkout: Path) -> None:
     assert run(checkout, "ci/check.sh nightly")[0] == 0
     assert {f"nightly: {marker}" for marker in NIGHTLY_NEEDS if marker != "needs_kind"} < set(log(checkout))
-    general = [line for line in log(checkout) if "real_ovsdb" in line]
+    general = [line for line in log(checkout) if line.startswith("nightly:") and "real_ovsdb" in line]
     assert [set(re.findall(r"needs_\w+", line)) for line in general] == [set(NIGHTLY_NEEDS)] * 2
     assert "kind" in log(checkout)
 
@@ -157,6 +157,25 @@ def test_nightly_kind_runs_scenarios_with_seed_for_any_user(checkout: Path, uid:
     )
     assert run(checkout, "ci/check.sh nightly kind", SEED="7")[0] == 0
     assert log(checkout)[1:] == [f"{release} scenarios --hypothesis-seed 7 --ovn-seed 7" for release in releases]
+
+
+def test_nightly_coverage_traces_fixed_sample_and_does_not_affect_later_parts(checkout: Path) -> None:
+    (checkout / ".venv" / "bin" / "python").write_text(
+        '#!/bin/bash\n[ "$2" != pytest ] || echo "$COVERAGE_PROCESS_START;$OVN_SAMPLE;$OVN_PROFILE;$*" >>log\n',
+        encoding="utf-8",
+    )
+    assert run(checkout, "ci/check.sh nightly coverage sim", SEED="7")[0] == 0
+    runs = [line.split(";") for line in log(checkout)]
+    traced = [str(checkout / "pyproject.toml"), "", "ovn-pr"]
+    assert [variables for *variables, _ in runs] == [traced, traced, ["", "all", "ovn-random"]]
+    assert ["--ovn-seed 7" in arguments for *_, arguments in runs] == [False, False, True]
+
+
+@pytest.mark.parametrize("failing", ["-m real_ovsdb", "coverage combine", "coverage report", "coverage html"])
+def test_nightly_coverage_fails_if_tests_or_reports_fail(checkout: Path, failing: str) -> None:
+    assert run(checkout, "ci/check.sh nightly coverage", FAILING=failing)[0] == 1
+    assert log(checkout) == ["all: not real_ovsdb", "all: real_ovsdb"]
+    assert (checkout / ".make/reports/coverage/report.txt").exists() == (failing != "coverage combine")
 
 
 def test_nightly_workflow_runs_each_part_once() -> None:
