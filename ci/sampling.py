@@ -68,7 +68,7 @@ def find_omitted(items: list[pytest.Item], salt: str) -> set[pytest.Item]:
             groups[item.nodeid.partition("[")[0], family[1], tier_of(item) is Tier.NIGHTLY].append(item)
     omitted: set[pytest.Item] = set()
     for (_, rate, _), cases in groups.items():
-        others = [item for item in cases if not item.get_closest_marker("core")]
+        others = [item for item in cases if not any(map(item.get_closest_marker, ("core", "unsampled")))]
         others.sort(key=lambda item: hashlib.sha256((salt + item.name.partition("[")[2]).encode()).digest())
         size = max(1, len(cases) // rate) - (len(cases) - len(others))
         omitted.update(others[max(0, size) :])

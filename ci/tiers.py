@@ -40,7 +40,12 @@ NIGHTLY_NEEDS = {
     "needs_old_api_servers": "needs the older API servers or the Go controller from `ci/kubernetes.sh all`",
     "needs_other_ovs": "needs the OVS releases that ci/ovs-roots.sh downloads; implied by a trixie or sid case",
 }
-MARKERS = {"core": "runs in `make test` although it is slow or sampled", **SYSTEM_NEEDS, **NIGHTLY_NEEDS}
+MARKERS = {
+    "core": "runs in `make test` although it is slow or sampled",
+    "unsampled": "is part of every sample",
+    **SYSTEM_NEEDS,
+    **NIGHTLY_NEEDS,
+}
 OTHER_OVS_CASE = re.compile(r"[\[-](trixie|sid)[\]-]")
 """A parameter that names one of the Debian releases in ci/ovs-roots.sh."""
 ALLOW_SKIPS = "OVN_ALLOW_SKIPS"
@@ -117,6 +122,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     item.config.stash[COLLECTED_FILES].add(item.nodeid.partition("::")[0])
     for marker in item.config.stash[SELECTION].match(item.nodeid):
         item.add_marker(marker)
+    if item.nodeid.startswith("tests/integration/"):
+        item.add_marker("slow")
     # The condition's value is ignored, so that every machine selects the same tests.
     if item.get_closest_marker("skipif"):
         item.add_marker("needs_system")

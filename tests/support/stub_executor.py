@@ -37,6 +37,9 @@ class StubExecutor:
             if server.node is not None:
                 self.disks[server.node] = ["ovnnb_db.db", "ovnsb_db.db"]
 
+    def file_damage(self, database: Database, node: str) -> str:
+        return ""
+
     # -- script -------------------------------------------------------------------------------------------------
 
     def at(self, seconds: float, action: Callable[[], object]) -> None:

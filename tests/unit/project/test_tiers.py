@@ -74,6 +74,18 @@ def test_tier_named_all_selects_every_test_function_except_nightly_ones(suite: p
     assert functions == {"test_fast", "test_listed", "test_slow", "test_program", "test_many", "test_single"}
 
 
+def test_integration_tests_run_in_fast_tier_only_if_they_are_core(suite: pytest.Pytester) -> None:
+    suite.makepyfile(**{"tests/integration/test_whole": SUITE.format(cases=1)})
+    write_selection(suite, 'core = ["tests/integration/test_whole.py::test_listed"]')
+    assert select(suite, "tests/integration", "--tier", "fast") == {"test_listed"}
+    assert "test_fast" in select(suite, "tests/integration", "--tier", "rest")
+
+
+def test_unsampled_cases_all_run_in_rest_tier(suite: pytest.Pytester) -> None:
+    write_selection(suite, 'unsampled = ["tests/test_suite.py::test_many"]')
+    assert len(select(suite, "--tier", "rest", "-k", "many")) == 9
+
+
 def test_nightly_tier_selects_everything(suite: pytest.Pytester) -> None:
     assert len(select(suite, "--tier", "nightly")) == 15
 
