@@ -70,6 +70,8 @@ RESTART_BACKOFF = 300.0
 If the pod of the joining member keeps restarting, a resumed run waits this much longer for it.
 """
 
+_MAX_VIEW_SECONDS = 60.0
+"""The time spent on planning after which the cluster is queried again."""
 _SAVE_ATTEMPTS = 3
 
 REQUIRED_ROLES = ("observe", "operate", "clean")
@@ -297,14 +299,17 @@ class LockedCluster:
         while True:
             files = cache(self.executor.files)
             # The LAST-COPY check fails if a file is ahead of the leader. Files are read after the leader's status, so
-            # new writes can cause a false failure. Plan a second time in that case.
+            # new writes can cause a false failure. Plan a second time in that case, and also if the view is old. A
+            # helper pod times out on a node that has just failed, and the view then still shows that node as Ready.
             for _ in range(2):
                 view = self.executor.verify_files(self._wait_for_known_state(request, deadline))
+                viewed_at = self.executor.now()
                 view = add_evidence(self.executor, view, has_started=has_started, accepted=self._settings.accepted)
                 view = with_backups(view, self.lock.runs)
                 uid, pace = self.executor.installation.uid, self._settings.pace
                 plan = replan(request, saved_plan, view, files, uid, pace=pace, has_started=has_started)
-                if all(check.id != "LAST-COPY" for check in plan.refusals):
+                is_current = self.executor.now() - viewed_at < _MAX_VIEW_SECONDS
+                if is_current and all(check.id != "LAST-COPY" for check in plan.refusals):
                     break
             new = view.node(plan.new.node) if timeout and plan.new is not None else None
             joining = new is not None and plan_checks.is_joining_member_restarting(view, new)

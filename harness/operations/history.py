@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
@@ -21,7 +22,9 @@ from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
 from harness.operations._step_records import find_author
 from harness.procedures._pending_steps import PendingSteps
+from harness.procedures._remedy import Remedy, describe_impasse
 from harness.procedures.advice_tags import NeedsAccess
+from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
@@ -138,29 +141,38 @@ def _describe_stopped_change(
     """Return how to resume or roll back the run ``record``, or None if it has no work left."""
     option = procedure_option(find_author(record))
     try:
-        can_resume = _can_plan_continue(record, view, executor)
+        obstacle = _find_obstacle(record, view, executor)
     except NothingToDo:  # The members are final, possibly because the change was completed manually.
         if not (pending := PendingSteps.from_record(record)).has_work(view):
             return None
-        record, can_resume = replace(record, said=f"these steps were not run: {pending.describe()}"), True
+        record, obstacle = replace(record, said=f"these steps were not run: {pending.describe()}"), None
     except OvnswapError as error:
-        can_resume = _needs_only_files(record, error.todo)
+        obstacle = None if _needs_only_files(record, error.todo) else Remedy(error.todo or describe_impasse(view))
     # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
     # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
     # files without a helper pod, which ``resume`` creates.
     central = view.workload(CENTRAL)
-    can_resume |= record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0
+    if record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0:
+        obstacle = None
     state = f"stopped: {record.said}" if record.said else "interrupted"
     state += _describe_cleanup(record)
-    if not can_resume and (first := _advise_on_failed_nodes(record, view)):
+    if obstacle is not None and (first := _advise_on_failed_nodes(record, view)):
         all_nodes = tuple(node.name for node in view.nodes)
         return IncompleteChange(f"{describe_run(record)}; {state}", "ovnswap resume", nodes=all_nodes, first=first)
-    is_reversible = can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
-    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if is_reversible else ()
+    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if _is_reversible(record, view) else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
-    return IncompleteChange(
-        f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes, goes_on=can_resume
-    )
+    change = IncompleteChange(f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes)
+    if obstacle is None:
+        return change
+    return replace(change, first=obstacle.text, commands=obstacle.commands, goes_on=False)
+
+
+def _is_reversible(record: RunRecord, view: ClusterView) -> bool:
+    """Check whether ``record`` can be rolled back now. An old node that is down or deleted cannot rejoin."""
+    old = view.node(record.node) if record.verb != PlanVerb.ADD and not record.back else None
+    if old is not None and not old.ready:
+        return False
+    return can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
 
 
 def _describe_cleanup(record: RunRecord) -> str:
@@ -189,16 +201,23 @@ def _advise_on_failed_nodes(record: RunRecord, view: ClusterView) -> str:
     return f"start {join_names(down)} again; if it is permanently lost: ovnswap apply recover {gone}"
 
 
-def _can_plan_continue(record: RunRecord, view: ClusterView, executor: KubernetesExecutor) -> bool:
-    """Return whether a new plan for ``record`` passes its checks, and would not time out at the same step."""
+def _find_obstacle(record: RunRecord, view: ClusterView, executor: KubernetesExecutor) -> Remedy | None:
+    """Return the fix for the check that would refuse to resume ``record``, or None if the run can continue.
+
+    The fix is empty if the plan passes its checks, but may time out at the same step.
+    """
     # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead, which
     # has the same preflight checks.
     build = build_reference_plan if procedure_option(record.procedure) else build_plan
-    plan = build(PlanRequest.from_record(record), view, executor.files)
+    read_files = cache(executor.files)
+    plan = build(PlanRequest.from_record(record), view, read_files)
+    for check in plan.refusals:
+        if not _needs_only_files(record, check.todo):
+            return Remedy.from_check(RemedyFinder(view, read_files, begun=True).add_remedy(check))
     if plan.refusals:
-        return all(_needs_only_files(record, check.todo) for check in plan.refusals)
+        return None
     timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
-    return not any(step.pending(view) for step in timed_out)
+    return Remedy("") if any(step.pending(view) for step in timed_out) else None
 
 
 def last_unfinished_run(work: LockedCluster) -> RunRecord:

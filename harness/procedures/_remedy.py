@@ -4,11 +4,21 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from harness.cluster import ClusterView
+from harness.cluster.database_copy import candidate_nodes
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import COMPARES_FILES, Advice
+from harness.util.phrases import join_names
 from harness.util.tagged_text import has_tag, tag
 
 _KINDS = (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
+NO_SAFE_ACTION = "no safe action is known"
+
+
+def describe_impasse(view: ClusterView) -> str:
+    """Return the advice for a state without a known fix. It names every node that may have a copy of the data."""
+    holders = join_names(node.name for node in candidate_nodes(view)) or "any node"
+    return f"{NO_SAFE_ACTION}: do not change or delete the database files on {holders}"
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
-from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy, describe_impasse
 from harness.procedures.advice_tags import (
     Advice,
     InlineCommand,
@@ -201,28 +201,30 @@ class RemedyFinder:
         remedy = self._find_remedy(check, set())
         if self._has_unfinished_run:
             remedy = self._adapt_to_unfinished_run(check, remedy)
+        if remedy.kind is Advice.ONLY_START_NODES:
+            return replace(
+                remedy, text=f"{remedy.text}; if that is not possible, {describe_impasse(self._original_view)}"
+            )
         if remedy.text and not (self._view.unknown and remedy.needs_access):
             return remedy
         commands = self._list_inspection_commands(check)
-        follow_up = ""
-        if commands:
-            condition = "without cluster access" if remedy.text else "if the problem persists"
-            follow_up = f"; {condition}, find out why the pods are not running"
+        inspect = "find out why the pods are not running"
         if remedy.text:
-            return Remedy(remedy.text + follow_up, commands)
-        return Remedy(WAIT_ADVICE + follow_up, commands, Advice.WAIT)
+            return Remedy(remedy.text + (f"; without cluster access, {inspect}" if commands else ""), commands)
+        todo = f"{WAIT_ADVICE}; if the problem persists, {describe_impasse(self._original_view)}"
+        return Remedy(todo + (f", and {inspect}" if commands else ""), commands, Advice.WAIT)
 
     def _adapt_to_unfinished_run(self, check: Check, remedy: Remedy) -> Remedy:
         """Return a better fix than ``remedy`` if protecting the unfinished run's changes left no useful one."""
         if not remedy.text:  # Revert the run's changes only if no other remedy exists.
-            commands = node_lists.reconcile_commands(self._view, ())
-            return Remedy(RECONCILE_ADVICE if commands else "", commands)
+            commands, stall = node_lists.advise_reconciliation(self._view, ())
+            return Remedy(RECONCILE_ADVICE + stall if commands else "", commands)
         if remedy.kind is not Advice.ONLY_START_NODES:
             return remedy
         # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
         # commands are shown if ovnswap resume is refused.
         other = RemedyFinder(self._original_view, self._read_files)._suggest_fix(check)
-        return remedy if other.commands else other
+        return remedy if other.commands or other.kind is Advice.ONLY_START_NODES else other
 
     def _list_inspection_commands(self, check: Check) -> tuple[str, ...]:
         """Return the commands that show why the pods of ``check`` fail, except for logs that are in the input."""
@@ -243,6 +245,8 @@ class RemedyFinder:
         The fix reconciles the Kubernetes configuration, starts nodes, or runs a plan that passes its checks. ``tried``
         collects the plans that were already considered, so that the search ends.
         """
+        if (comparison := find_tag(check.todo, FileComparison)) is not None:
+            return Remedy(self._add_needed_options(comparison).format(), check.commands)
         if check.id == "LAST-COPY":
             return self._advise_on_last_copy(check)
         pod = find_tag(check.todo, UnresponsivePod)
@@ -263,6 +267,17 @@ class RemedyFinder:
         if check.todo and not self._has_tried_repair(check, tried):
             return Remedy.from_check(check)
         return self._restore_nodes_or_run_plan(check, tried)
+
+    def _add_needed_options(self, comparison: FileComparison) -> FileComparison:
+        """Return ``comparison`` with the options without which its repair is refused, whatever the files contain."""
+        repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, comparison.node)
+        if comparison.arguments != repair.quoted_arguments:
+            return comparison
+        for request in (repair, replace(repair, accept_stall=True)):
+            plan = self._build_plan(request)
+            if isinstance(plan, Plan) and all(find_tag(check.todo, FileComparison) for check in plan.refusals):
+                return replace(comparison, arguments=request.quoted_arguments)
+        return comparison
 
     def _has_tried_repair(self, check: Check, tried: set[PlanRequest]) -> bool:
         """Return whether the search has already considered a repair of a node in ``check``."""
@@ -286,17 +301,14 @@ class RemedyFinder:
         nodes = self._find_nodes(check)
         if check.hosts and nodes and not any(node.ready for node in nodes):
             return None  # No configuration change can start the pods of nodes that are down.
-        commands = node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
+        commands, stall = node_lists.advise_reconciliation(self._view, check.hosts, begun=self._has_unfinished_run)
         if not commands:
             return None
-        advice = RECONCILE_ADVICE
         if any("NODE_IPS" in line for line in commands):
-            if any(self._view.leader(db) and len(health.members(self._view, db)) < 3 for db in DATABASES):
-                advice += " (with fewer than three members, writes stop while a pod restarts)"
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
-        return Remedy(f"{advice}{self._suggest_completion(check)}", commands)
+        return Remedy(f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}", commands)
 
     def _restore_nodes_or_run_plan(self, check: Check, tried: set[PlanRequest]) -> Remedy:
         """Suggest starting the nodes or restoring their addresses if that applies, and a plan as the alternative."""
@@ -402,7 +414,10 @@ class RemedyFinder:
                 return remedy
             best = best if best.text else remedy
         # Search again. The repairs are now in ``tried``, so the candidates include repairs with --reconcile.
-        return self._find_allowed_plan(check, tried) if refused and not best.text else best
+        if not refused or (best.text and best.kind is not Advice.ONLY_START_NODES):
+            return best
+        retry = self._find_allowed_plan(check, tried)
+        return retry if retry.text else best
 
     def _recommend_plan(self, request: PlanRequest, plan: Plan) -> Remedy:
         if EMPTY_SB in plan.checks:

@@ -549,9 +549,8 @@ def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
     if node not in view.labelled() and not any(isinstance(step, Label) for step in plan.steps):
         seen, why = f"{node.name} does not have the ovn-central label", "its pod could not be re-created"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
-    if not _is_listed_by_new_pod(view, node) and _needs_listed_pod(view, plan):
-        seen = f"a new {CENTRAL} pod would not have {node.address} in its NODE_IPS"
-        return [Check("NODE", REFUSED, seen, f"the servers on {node.name} would not start", hosts=(node.address,))]
+    if _needs_listed_pod(view, plan) and (refusals := _check_new_pod_can_join(view, node)):
+        return refusals
     if (obstacle := placement.scheduling_obstacle(view, node)) is not None:
         seen = f"a new {CENTRAL} pod cannot be scheduled on {node.name}: {obstacle[0]}"
         return [Check("NODE", REFUSED, seen, "its pod could not be re-created", obstacle[1])]
@@ -566,12 +565,21 @@ def _needs_listed_pod(view: ClusterView, plan: Plan) -> bool:
     return sets_files_aside and not any(isinstance(step, Scale) for step in plan.steps)
 
 
-def _is_listed_by_new_pod(view: ClusterView, node: Node) -> bool:
-    """Check whether the next pod on ``node`` would have the node's address in NODE_IPS."""
+def _check_new_pod_can_join(view: ClusterView, node: Node) -> list[Check]:
+    """Check that the next pod on ``node`` would have its own address and that of another member in NODE_IPS."""
     central, own_pod = lookup.require_central(view), view.central_pod(node.name)
     pods = [own_pod] if own_pod is not None else [pod for pod in view.pods_of(CENTRAL) if pod.active and not pod.node]
     # A deleted pod is re-created from its old template if the rollout cannot proceed. That is the case while it is
     # paused, and while a member's node is down, because that member's pod uses up maxUnavailable.
     is_stalled = central.paused or any(not member.ready for member in view.labelled())
     address_lists = [split_list(pod.env.get("NODE_IPS", "")) if is_stalled else view.node_ips for pod in pods]
-    return any(not hosts or node.address in hosts for hosts in address_lists)
+    usable = [hosts for hosts in address_lists if not hosts or node.address in hosts]
+    others = health.all_member_hosts(view) - {node.address}
+    if not usable:
+        missing, why = node.address, f"the servers on {node.name} would not start"
+    elif any(hosts and others.isdisjoint(hosts) for hosts in usable):
+        missing, why = "another member", f"{node.name} would bootstrap a second cluster or fail to join"
+    else:
+        return []
+    seen = f"a new {CENTRAL} pod would not have {missing} in its NODE_IPS"
+    return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
-from harness.cluster.database_copy import was_replaced
+from harness.cluster.database_copy import rank_copies, was_replaced
 from harness.errors import BadInput
 from harness.procedures import recover_damaged
 from harness.procedures._recovery.decisions import (
@@ -46,6 +46,7 @@ def decide_rebuild(facts: RecoveryFacts, assessed: list[DatabaseLoss], split: It
     cluster = arrange_cluster(facts, losses, source_node, sb_source)
     cluster = replace(
         cluster,
+        set_aside=(*cluster.set_aside, *_find_unusable_files(facts, cluster)),
         unreachable=find_unreachable_hosts(facts, [loss for loss in losses if loss.is_lost]),
         rivals=_find_rivals(facts.view, split, cluster.others),
     )
@@ -168,6 +169,24 @@ def arrange_cluster(
     cluster = NewCluster(losses, source_node, sb_source, others, dead)
     set_aside = ((loss.database, node) for loss in losses for node in _find_old_files(facts, cluster, loss))
     return replace(cluster, set_aside=tuple(set_aside))
+
+
+def _find_unusable_files(facts: RecoveryFacts, cluster: NewCluster) -> list[ServerFile]:
+    """Return the files of the database that is not rebuilt on nodes whose address is not one of its members.
+
+    Such a node was kicked or has a new address. Its pod would crash-loop, and the plan would wait for it forever.
+    """
+    unusable = []
+    for database in DATABASES:
+        copies = rank_copies(facts.find_copies_in_use(database))
+        if not copies or database in cluster.databases:
+            continue
+        members = {*health.member_hosts(facts.view, database), *(host for _, host in copies[0].members)}
+        holders = {copy.node for copy in copies if copy.cluster_id == copies[0].cluster_id}
+        unusable += [
+            (database, node) for node in cluster.others if node.name in holders and node.address not in members
+        ]
+    return unusable
 
 
 def _find_old_files(facts: RecoveryFacts, cluster: NewCluster, loss: DatabaseLoss) -> list[Node]:

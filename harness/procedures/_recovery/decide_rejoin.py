@@ -33,7 +33,7 @@ def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Re
 
     Raise :class:`NothingToDo` if no work remains.
     """
-    view = facts.view
+    view, ahead = facts.view, _add_foreign_files(facts, ahead)
     listed, hosts = lookup.read_node_ips(view), _list_remaining_hosts(facts)
     # A member that is missing from NODE_IPS indicates an incomplete membership change, not an interrupted recovery.
     is_incomplete = not health.all_member_hosts(view) <= {*hosts}
@@ -50,6 +50,21 @@ def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Re
         return Reconcile(selections, target or first, first, joins)
     _require_statuses(facts, joins.nodes)
     return _decide_cleanup(facts)
+
+
+def _add_foreign_files(facts: RecoveryFacts, ahead: CopiesAhead) -> CopiesAhead:
+    """Return ``ahead`` plus the other files of a second cluster on the same nodes, where those nodes are members.
+
+    A crash-looping pod reports no status. If such a file stayed, the restarted pod would serve that cluster again.
+    """
+    nodes, result = {copy.node for copies in ahead.values() for copy in copies}, dict(ahead)
+    for database in DATABASES:
+        members = nodes.intersection(map(facts.view.name_at, health.member_hosts(facts.view, database)))
+        for copy in facts.find_copies_in_use(database):
+            is_foreign = copy.cluster_id != facts.view.cluster_id(database)
+            if is_foreign and copy.node in members and copy not in ahead.get(database, ()):
+                result[database] = (*result.get(database, ()), copy)
+    return result
 
 
 def _list_remaining_hosts(facts: RecoveryFacts) -> tuple[str, ...]:

@@ -61,16 +61,21 @@ def _find_kicked_servers(
     The node was kicked from one database but still has its file, so its pod crash-loops. That also stops the node's
     other server, which is needed for quorum. A file is not included if it may contain rows that the other copies lack.
     """
-    members = {db: {host_of(entry.address) for entry in health.members(view, db)} for db in DATABASES}
-    members |= {loss.database: {host for _, host in loss.best.members} for loss in losses}
-    needed = {host for loss in losses for host in members[loss.database]}
+    # Also compare server IDs, because a database can still list a stale ID at the address of the kicked server.
+    members = {db: {(entry.sid4, host_of(entry.address)) for entry in health.members(view, db)} for db in DATABASES}
+    members |= {loss.database: set(loss.best.members) for loss in losses}
+    needed = {host for loss in losses for _, host in loss.best.members}
     # Only the databases in ``losses`` need a comparison. For the others, copies_ahead() has already compared the
     # copies with the leader.
     best = {loss.database: loss.best for loss in losses}
     in_use = ((copy, best.get(copy.database, copy)) for copy in copies if copy.members and not copy.is_kept)
     older = (copy for copy, other in in_use if copy.cluster_id == other.cluster_id and copy.commit <= other.index)
-    holders = ((copy.database, view.node(copy.node)) for copy in older)
-    return [(db, node) for db, node in holders if node and node.ready and node.address in needed - members[db]]
+    holders = ((copy, node) for copy in older if (node := view.node(copy.node)) and node.ready)
+    return [
+        (copy.database, node)
+        for copy, node in holders
+        if node.address in needed and (copy.server_id, node.address) not in members[copy.database]
+    ]
 
 
 def _order_hosts(

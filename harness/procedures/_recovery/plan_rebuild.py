@@ -195,9 +195,15 @@ def _start_members_together(view: ClusterView, cluster: NewCluster) -> Iterator[
     yield steps.Scale(CENTRAL, len(members))
     # A node that led a second cluster still has its previous server ID in the main cluster. Ignore its health until
     # that ID is removed and the node has rejoined.
-    down = tuple(sorted(cluster.dead.union(node.address for _, node in cluster.rivals)))
+    rivals = {node.address for _, node in cluster.rivals}
+    # The stale server IDs of the database that is kept remain until a later repair.
+    stale = {host for db in DATABASES if db not in cluster.databases for host in health.duplicate_hosts(view, db)}
+    down = tuple(sorted(cluster.dead | rivals | stale))
     for node in sorted(members, key=lambda member: member.address in down):
         yield from (
             steps.RemoveStale(db, node.name, node.address, down) for db, rival in cluster.rivals if rival is node
         )
-        yield steps.AwaitVoter(node.name, node.address, down)
+        if node.address in stale - rivals:  # A host with several server IDs never counts as a voter.
+            yield steps.AwaitInOrder(down)
+        else:
+            yield steps.AwaitVoter(node.name, node.address, down)

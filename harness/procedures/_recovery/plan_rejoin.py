@@ -10,6 +10,7 @@ from harness.procedures import steps
 from harness.procedures._recovery.decisions import Joins, Reconcile, Rejoin, RejoiningNode
 from harness.procedures._recovery.facts import RecoveryFacts
 from harness.procedures._recovery.plan_parts import create_plan, restart_write_clients, start_member
+from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
@@ -45,11 +46,12 @@ def plan_reconcile(facts: RecoveryFacts, decision: Reconcile) -> Plan:
     plan_steps += [
         steps.Unlabel(node.name, view.label[0]) for node in view.labelled() if node.address not in joins.hosts
     ]
+    notes = _build_notes(discard_steps)
     if lookup.read_node_ips(view) != joins.hosts:
-        plan_steps += [
-            steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", joins.hosts),
-            steps.Scale(CENTRAL, len(joins.hosts)),
-        ]
+        set_node_ips = steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", joins.hosts)
+        if stall := describe_stall(view, [set_node_ips]):
+            notes.append(f"the plan changes NODE_IPS{stall}")
+        plan_steps += [set_node_ips, steps.Scale(CENTRAL, len(joins.hosts))]
         plan_steps += [steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitVoter(first.name, first.address)]
     plan_steps += [*_build_join_steps(view, joins), steps.ResetAgents(), *build_client_updates(view, joins.hosts)]
     order = (
@@ -60,7 +62,7 @@ def plan_reconcile(facts: RecoveryFacts, decision: Reconcile) -> Plan:
     if joins.nodes:
         checks += tls.tls_switched.detect(view)
     checks += check_leader_lookup(view, (node.address for node in joins.nodes))
-    plan = create_plan(decision.node, plan_steps, order, _build_notes(discard_steps), checks)
+    plan = create_plan(decision.node, plan_steps, order, notes, checks)
     return add_controller_restart(view, plan)
 
 

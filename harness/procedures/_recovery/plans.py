@@ -63,6 +63,8 @@ def _plan_restart(view: ClusterView, restart: Restart) -> Plan:
     """Return a plan that restarts ovn-central, including the labels and addresses of members that are down."""
     down = [host for host in restart.hosts if not is_host_ready(view, host)]
     missing = tuple(dict.fromkeys([*down, *(host for loss in restart.losses for _, host in loss.missing)]))
+    stale = [node.address for database, node in restart.kicked if node.address in health.member_hosts(view, database)]
+    missing = tuple(dict.fromkeys([*missing, *stale]))
     notes = []
     if missing:
         names = join_names(map(view.name_at, missing))

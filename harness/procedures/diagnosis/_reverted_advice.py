@@ -12,6 +12,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.preflight import REFUSED, Check
+from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis._reverted_change import RevertedChange, find_reverted_change
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions._old_configuration import OLD_CONFIGURATION
@@ -52,14 +53,13 @@ def advise_on_reverted_change(view: ClusterView, files: Files, findings: Sequenc
 
 def _add_commands(view: ClusterView, cause: Check, change: RevertedChange, rejoined: list[str]) -> Check:
     hosts = _choose_hosts(view, change, rejoined)
-    commands = [line for step in _build_steps(view, change, hosts) for line in step.commands(view)]
+    steps = list(_build_steps(view, change, hosts))
+    commands = [line for step in steps for line in step.commands(view)]
     for number, host in enumerate(rejoined, 1):
         option = " --accept-stall" if len(change.expected) + len(rejoined) - number < 3 else ""
         commands.append(f"ovnswap plan remove {word(view.name_at(host))}{option}")
     todo = f"{cause.todo}, and keep it from running for now. Then run these commands, and check the status again"
-    if len(hosts) < 3:
-        todo += " (with fewer than three members, writes stop while a pod restarts)"
-    return replace(cause, todo=todo, commands=tuple(commands))
+    return replace(cause, todo=todo + describe_stall(view, steps), commands=tuple(commands))
 
 
 def _has_quorum(view: ClusterView, change: RevertedChange) -> bool:

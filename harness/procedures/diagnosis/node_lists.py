@@ -14,6 +14,7 @@ from harness.cluster._deferred_lists import can_defer
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
 from harness.cluster.saved_fields import has_temporary_min_ready
+from harness.procedures.diagnosis._advice_forecast import describe_stall, passes_forecast, starts_rollout
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 from harness.util.quoting import word
 
@@ -188,22 +189,39 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
     ``begun`` means that an unfinished run has changed the configuration. To avoid undoing that run, the commands then
     only restore the pods and labels of members that are in NODE_IPS.
     """
+    return advise_reconciliation(view, about, begun=begun)[0]
+
+
+def advise_reconciliation(
+    view: ClusterView, about: Iterable[str], *, begun: bool = False
+) -> tuple[tuple[str, ...], str]:
+    """Return the :func:`reconcile_commands`, and the warning about the write stall that they cause, if any."""
+    steps = _select_safe_steps(view, begun=begun)
+    if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
+        return (), ""
+    selected = [step for step, _ in steps]
+    return tuple(line for step in selected for line in step.commands(view)), describe_stall(view, selected)
+
+
+def _select_safe_steps(view: ClusterView, *, begun: bool) -> list[tuple[Step, frozenset[str]]]:
+    """Return the :func:`reconcile_steps` that may run in the cluster's current state."""
     steps = list(reconcile_steps(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in steps):
         staying = _find_staying_hosts(view)
         steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale) and hosts & staying]
-    if _has_stale_member_blocking_restart(view):
-        # A stale server ID raises the quorum size, and Kubernetes is unaware of it. Do not start a rollout if it would
-        # restart a member that quorum needs.
-        steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv | ResumeRollout)]
-    if _has_ready_pod_without_member(view):
-        # Kubernetes counts that pod as available, and might delete a member that quorum needs. Keep only the steps that
-        # delete no pod.
-        grows = (central := view.workload(CENTRAL)) is not None and central.replicas < len(desired_node_ips(view))
-        steps = [(step, hosts) for step, hosts in steps if isinstance(step, Label | Scale if grows else Label)]
-    if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
-        return ()
-    return tuple(line for step, _ in steps for line in step.commands(view))
+    if any(view.leader(database) is None for database in DATABASES):
+        # Updating a client does not end an outage, and its restarted pods could not connect.
+        steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv) or starts_rollout(step)]
+    # Kubernetes counts a Ready pod without a member as available, and might delete a member that quorum needs.
+    if _has_ready_pod_without_member(view) or not passes_forecast(view, [step for step, _ in steps]):
+        steps = [(step, hosts) for step, hosts in steps if _only_adds_pods(view, step)]
+    return steps
+
+
+def _only_adds_pods(view: ClusterView, step: Step) -> bool:
+    central = view.workload(CENTRAL)
+    grows = isinstance(step, Scale) and central is not None and central.replicas < step.replicas
+    return grows or isinstance(step, Label)
 
 
 def _find_staying_hosts(view: ClusterView) -> set[str]:
@@ -211,22 +229,6 @@ def _find_staying_hosts(view: ClusterView) -> set[str]:
     if members := health.all_member_hosts(view):
         return {host for host in view.node_ips if host in members}
     return {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
-
-
-def _has_stale_member_blocking_restart(view: ClusterView) -> bool:
-    """Return whether a stale server ID makes the quorum of a database depend on all of its hosts.
-
-    A database counts only if it has a quorum to lose: it has a leader, or enough running members to elect one.
-    """
-    for database in DATABASES:
-        hosts = health.member_hosts(view, database)
-        if len(hosts) == len({*hosts}):
-            continue
-        needed = majority(len(hosts))
-        has_quorum = view.leader(database) is not None or len(health.running_hosts(view, database)) >= needed
-        if has_quorum and len({*hosts}) <= needed:
-            return True
-    return False
 
 
 def _has_ready_pod_without_member(view: ClusterView) -> bool:

@@ -6,13 +6,21 @@ The cluster must become healthy without losing rows or healthy members.
 from __future__ import annotations
 
 import os
+import tomllib
 
 import pytest
 
+from harness.procedures.diagnosis import node_lists
+from harness.procedures.steps import AwaitVoter
+from tests.support.known_failures import find_unlisted
+from tests.support.paths import ROOT
 from tests.support.truth.advice import run_state
+from tests.support.truth.advice_follower import AdviceFollower
+from tests.support.truth.quorum_watch import STABLE_SECONDS
 from tests.support.truth.seeds import shift_by_seed
 
 DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 12, 2_000, 100
+FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
 def seed_ranges() -> list[range]:
@@ -25,10 +33,64 @@ def seed_ranges() -> list[range]:
 def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range, pytestconfig: pytest.Config) -> None:
     numbers = shift_by_seed(numbers, pytestconfig)
     outcomes = [run_state(number, use_pasted_input=number % 4 == 0) for number in numbers]
-    harmful = [outcome.summary() for outcome in outcomes if outcome.damage or outcome.kind in ("loop", "crash")]
-    assert not harmful, "\n".join(harmful)
-    failures = [outcome.summary() for outcome in outcomes if outcome.kind not in ("healthy", "no-copy", "unsupported")]
-    assert len(failures) <= len(numbers) // 50, failures
+    failed = [run for run in outcomes if run.find_inexcusable() or find_unlisted("advice", run.list_signatures())]
+    assert not failed, "\n".join(outcome.summary() for outcome in failed)
+    assert any(outcome.kind == "healthy" and outcome.rounds for outcome in outcomes)
+
+
+@pytest.mark.parametrize("name", FIXED_STATES)
+def test_following_advice_fixes_stored_state(name: str) -> None:
+    stored = FIXED_STATES[name]
+    outcome = run_state(stored["seed"], stored["faults"], use_pasted_input=stored.get("pasted", False))
+    assert outcome.state == stored["faults"], "the stored state must contain every random choice"
+    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
+
+
+def test_suggested_file_comparison_includes_option_that_its_plan_needs() -> None:
+    outcome = run_state(800055, "2+0@v1.13.15 half-kicked:1=sb,300 left-files:2=5")
+    assert (outcome.kind, outcome.damage, outcome.refusals) == ("healthy", [], [])
+    assert any("--accept-stall compares" in event for event in outcome.events)
+
+
+@pytest.mark.parametrize(("fault", "is_offered"), [("", True), (" lost:3=90", False)])
+def test_status_offers_rollback_only_if_old_node_can_rejoin(fault: str, is_offered: bool) -> None:
+    outcome = run_state(1, f"3+1@v1.13.15 half-run:3=replace,12,30{fault}")
+    status = next(event for event in outcome.events if "ovnswap resume" in event)
+    assert ("--rollback" in status) is is_offered
+
+
+def test_recovery_of_sb_does_not_wait_for_stale_member_of_nb() -> None:
+    outcome = run_state(800177, "3+0@v1.13.15 damaged:2=sb-damaged,90 wiped:2=30")
+    assert (outcome.kind, outcome.damage) == ("healthy", [])
+    start, end = outcome.announced_stalls[0]
+    assert end - start < AwaitVoter.deadline
+
+
+def test_quorum_loss_is_damage_only_if_advice_does_not_announce_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    state = "2+1@v1.13.15 node-ips:1=0.9,300"
+    assert not run_state(1, state).damage
+    monkeypatch.setattr(node_lists, "describe_stall", lambda *_: "")
+    assert run_state(1, state).list_signatures()
+
+
+def test_recovery_does_not_excuse_later_quorum_loss(monkeypatch: pytest.MonkeyPatch) -> None:
+    follow_advice = AdviceFollower.run
+
+    def follow_advice_then_delete_pods(operator: AdviceFollower) -> None:
+        follow_advice(operator)
+        operator.environment.lab.sleep(STABLE_SECONDS)
+        operator.environment.lab.delete_pods("ovn-central")
+        operator.environment.lab.sleep(60.0)
+
+    monkeypatch.setattr(AdviceFollower, "run", follow_advice_then_delete_pods)
+    outcome = run_state(1, "3+1@v1.13.15 lost:2=5 lost:3=90")
+    assert outcome.announced_stalls
+    assert outcome.list_signatures()
+
+
+def test_false_safe_verdict_is_inexcusable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.report.status.diagnose", lambda *_, **__: ())
+    assert run_state(1, "3+1@v1.13.15 lost:3=90").find_inexcusable() == ["false-safe"]
 
 
 @pytest.mark.sampled("advice", 4)
@@ -168,7 +230,8 @@ def test_advice_compares_files_of_non_member_before_it_moves_them(faults: str, f
 
 
 def test_advice_adds_new_node_if_recovery_has_removed_old_node_of_interrupted_replacement() -> None:
-    outcome = run_state(2026123001105)
+    outcome = run_state(2026123001105, "3+1@v1.13.15 half-run:1=replace,7,30 left-files:1=5")
+    assert not outcome.refusals, "status must not suggest a resume that is refused"
     assert (outcome.kind, outcome.damage) == ("healthy", []), outcome.summary()
 
 

@@ -5,7 +5,9 @@
     python -m tests.support.truth.advice --state "3+1@v1.16.4 wiped:1" --draw 1
     python -m tests.support.truth.advice --outages 4 --text  # Every fourth state is a total outage.
 
-A state has the form ``MEMBERS+SPARES@RELEASE FAULT:NODE...``, where NODE is a node number. Each run has one outcome:
+A state has the form ``MEMBERS+SPARES@RELEASE FAULT:NODE...``, where NODE is a node number. A result shows each fault
+as ``FAULT:NODE=CHOICES``, with its random choices and the seconds until the next event. That form replays the run with
+``--state`` and ``--draw SEED``, whatever the generator does. Each run has one outcome:
 
     healthy           The advice fixed the cluster.
     loop              The same advice was given three times for an unchanged cluster.
@@ -18,7 +20,9 @@ A state has the form ``MEMBERS+SPARES@RELEASE FAULT:NODE...``, where NODE is a n
     crash             An unexpected exception was raised.
     unsupported       The simulator cannot model this state.
 
-The exit code is 1 if any advice causes damage or a loop.
+A loss of quorum is damage, unless ovnswap announced it for the action that was running, or it also occurs without any
+change by the operator.
+The exit code is 1 if there is damage, or an outcome other than healthy, no-copy and unsupported.
 """
 
 from __future__ import annotations
@@ -37,7 +41,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import DATABASES, Versions, health
+from harness.cluster import DATABASES, Versions
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
@@ -45,9 +49,10 @@ from harness.executor import WaitTimeout
 from harness.executors.sim import database_files
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Stuck
+from tests.support.truth.fault_choices import FaultChoices
 from tests.support.truth.faults import FAULT_INJECTORS, inject
 from tests.support.truth.outages import OUTAGES
-from tests.support.truth.plan_executor import Watch
+from tests.support.truth.quorum_watch import QuorumWatch
 from tests.support.truth.upgrades import UPGRADES, with_upgrade
 from tests.support.truth.wrong_values import WRONG_VALUES
 
@@ -124,16 +129,15 @@ def _run_state(
     client.start(sparing=True)
     lab.sleep(30.0)
     before, names = client.history(), spec.node_names()
-    for item in faults:
-        inject_fault(environment, item, names, rng, outcome)
-    initial_members, watch = environment.members_by_database(), Watch(lab)
-    now = lab.view()  # The leader of a second cluster does not mean that the original cluster has quorum.
-    watch.before |= {db for db in DATABASES if 2 * len(health.running_hosts(now, db)) <= len(health.members(now, db))}
+    faults = [inject_fault(environment, item, names, rng, outcome) for item in faults]
+    outcome.state = " ".join([state.split(maxsplit=1)[0], *faults])
+    initial_members, watch = environment.members_by_database(), QuorumWatch(lab)
     started_at = lab.now()
     initial_rows = {db: rows_on_disk(environment, db) for db in DATABASES}
     operator = AdviceFollower(environment, outcome, use_pasted_input=use_pasted_input)
     try:
         if control_seconds:
+            operator.note_change()  # Every loss of quorum counts in a control run.
             for at, name in started:
                 lab.sleep(at - lab.now())
                 inject(environment, FaultKind.NODE_UP, name)
@@ -173,17 +177,20 @@ def _run_state(
 
 def inject_fault(
     environment: CliEnvironment, fault: str, names: Sequence[str], rng: random.Random, outcome: RunOutcome
-) -> None:
-    """Inject the fault ``NAME:NODE``, then wait for a random time."""
+) -> str:
+    """Inject the fault ``NAME:NODE[=CHOICES]``, then wait for a random time. Return the fault with all its choices."""
+    fault, _, stored = fault.partition("=")
     name, _, at = fault.partition(":")
-    environment.lab.view()  # An operator would check the cluster before changing it.
+    lab, choices = environment.lab, FaultChoices(rng, stored)
+    lab.view()  # An operator would check the cluster before changing it.
     try:
-        description = ALL_FAULTS[name](environment, names[int(at or 1) - 1], rng)
+        description = ALL_FAULTS[name](environment, names[int(at or 1) - 1], choices)
     except (OvnswapError, WaitTimeout) as error:
-        outcome.events.append(f"[{environment.lab.now():.0f} s] FAULT ({name} failed: {error})")
-        return
-    outcome.events.append(f"[{environment.lab.now():.0f} s] FAULT {description or f'({name} does not apply)'}")
-    environment.lab.sleep(rng.choice((5.0, 30.0, 90.0, 300.0)))
+        outcome.events.append(f"[{lab.now():.0f} s] FAULT ({name} failed: {error})")
+    else:
+        outcome.events.append(f"[{lab.now():.0f} s] FAULT {description or f'({name} does not apply)'}")
+        lab.sleep(choices.choice((5.0, 30.0, 90.0, 300.0)))
+    return f"{fault}={','.join(choices.recorded)}"
 
 
 def rows_on_disk(environment: CliEnvironment, database: Any) -> frozenset[str]:
@@ -204,7 +211,7 @@ def evaluate_result(
     history: Any,
     initial_rows: Any,
     initial_members: Any,
-    watch: Watch,
+    watch: QuorumWatch,
 ) -> None:
     """Record lost rows, lost quorum and wrongly removed members in ``outcome``, and detect a false "safe" verdict."""
     view, final_members = environment.lab.view(), environment.members_by_database()
@@ -218,6 +225,8 @@ def evaluate_result(
         outcome.events.append(f"{database}: the leader {pair[0]} has {len(early & rows)} of {len(early)} earlier rows")
         if missing := early - rows - rows_on_disk(environment, database):
             outcome.damage.append(f"{database}: {len(missing)} earlier rows are missing from every database file")
+        elif early - rows:
+            outcome.remaining_problems.append(f"the leader of {database} lacks rows that another file has")
         other_clusters = [
             cluster_rows
             for (rows_database, cid), cluster_rows in environment.rows_ever_seen.items()
@@ -235,19 +244,10 @@ def evaluate_result(
         outcome.damage += [
             f"healthy member {name} was removed" for name in sorted(removed - environment.removable_members)
         ]
-    # Quorum loss is expected in two cases, and the plan announces it. With fewer than three members, each restart loses
-    # quorum. A resumed removal may reach that size, because it started with --accept-stall.
-    is_small = max(map(len, initial_members.values())) < 3
-    resumed = any("ovnswap resume -> 0: done: remove" in line for line in outcome.events)
-    is_small |= resumed and max(map(len, final_members.values())) < 3
-    stops_all = re.compile(r"ovnswap apply (recover|repair \S+ --accept-stall)")  # These plans may stop every server.
-    # The advice for a release that deletes its database restarts the remaining members, and announces any stall.
-    is_announced = any("writes stop during each restart" in line for line in outcome.events)
-    has_restarted = any(
-        re.search(r'] \$ kubectl (set image|patch .*"maxUnavailable")', line) for line in outcome.events
-    )
-    if not is_small and not any(map(stops_all.search, outcome.events)) and not (is_announced and has_restarted):
-        outcome.damage += [f"quorum lost: {loss}" for loss in watch.lost.values()]
+    for loss in watch.losses:
+        is_announced = any(start <= loss.at <= end for start, end in outcome.announced_stalls)
+        if loss.at >= outcome.first_change_at and not is_announced:
+            outcome.damage.append(str(loss))
     if outcome.kind == "healthy" and outcome.remaining_problems:
         outcome.kind, outcome.cause = "false-safe", "; ".join(outcome.remaining_problems[:3])
 
@@ -293,7 +293,7 @@ def main() -> int:
     print(f"requests to the operator: {dict(Counter(request for run in outcomes for request in run.requests))}")
     first = next((f"{run.number} [{run.state}] {run.kind}" for run in outcomes if run not in successes), "none")
     print(f"{len(successes)} of {len(outcomes)} clusters became healthy; first failure: {first}")
-    return int(any(run.damage or run.kind == "loop" for run in outcomes))
+    return int(any(run.find_inexcusable() or run.list_signatures() for run in outcomes))
 
 
 if __name__ == "__main__":

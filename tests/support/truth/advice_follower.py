@@ -8,6 +8,7 @@ changes.
 from __future__ import annotations
 
 import json
+import math
 import re
 import shlex
 from collections import Counter
@@ -20,6 +21,7 @@ from harness.executors.sim import database_files
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck
 from tests.support.truth.faults import inject
+from tests.support.truth.quorum_watch import QUORUM_LOST
 from tests.support.truth.upgrades import REPOSITORY
 
 MAX_ROUNDS = 8
@@ -75,6 +77,10 @@ NODE_SCRIPT = re.compile(r"for n in ([^;]+); do ovnswap collect --node-files \| 
 """Matches the command that runs node-files.sh on several nodes."""
 DATA_CHOICE = re.compile(r"decide which data to keep.* with the copy on (?P<node>\S+): (?P<command>ovnswap .*)")
 """Matches advice that leaves the choice between the running cluster and another copy to the operator."""
+ANNOUNCED_STALL = re.compile(r"writes stop|writes stall|stop ovn-central")
+"""Matches advice or the output of a plan that announces a temporary loss of quorum."""
+ROLLOUT_SECONDS = 180.0
+"""Simulated seconds for which Kubernetes may keep restarting pods after a kubectl command."""
 MAX_REQUESTS = 3
 """The number of requests for output that one command may make in a row: statuses, logs and node files."""
 
@@ -144,6 +150,24 @@ class RunOutcome:
     started: list[tuple[float, str]] = field(default_factory=list)
     """The time and the name of each machine that the operator powered on."""
     remaining_problems: list[str] = field(default_factory=list)
+    first_change_at: float = math.inf
+    """The time of the operator's first command that is not read-only."""
+    announced_stalls: list[tuple[float, float]] = field(default_factory=list)
+    """The start and the end of each action for which ovnswap announced that writes would stop."""
+
+    def find_inexcusable(self) -> list[str]:
+        """Return the failures that no known failure may excuse: lost rows or members, a false "safe" and a crash."""
+        failures = [item for item in self.damage if not item.startswith(QUORUM_LOST)]
+        return [*failures, self.kind] if self.kind in ("false-safe", "crash") else failures
+
+    def list_signatures(self) -> list[str]:
+        """Return the other failures as signatures for tests/known_failures.toml, each followed by the fault types."""
+        symptoms = [re.sub(r" at \d+ s", "", item) for item in self.damage if item.startswith(QUORUM_LOST)]
+        if self.kind not in ("healthy", "no-copy", "unsupported"):
+            symptoms.append(f"{self.kind}: {' '.join(self.cause.split())}")
+        cluster, *faults = self.state.split()
+        names = " ".join(sorted(re.split("[:=]", fault)[0] for fault in faults))
+        return [f"{symptom} [{cluster} {names}]" for symptom in symptoms]
 
     def summary(self) -> str:
         more = {
@@ -172,6 +196,9 @@ class AdviceFollower:
 
     def note(self, event: str) -> None:
         self.outcome.events.append(f"[{self.environment.lab.now():.0f} s] {event}")
+
+    def note_change(self) -> None:
+        self.outcome.first_change_at = min(self.outcome.first_change_at, self.environment.lab.now())
 
     def paste(self) -> None:
         if self.text is not None:
@@ -324,6 +351,7 @@ class AdviceFollower:
             if not machine.powered:
                 self.note(f"cannot log in to {match[2]} because it is powered off, and checks the status again")
                 return True
+            self.note_change()
             run_on_node(self.environment.lab, match[2], match[1])
             self.note(f"$ (on {match[2]}) {match[1]}")
             return True
@@ -363,7 +391,11 @@ class AdviceFollower:
             arguments = [arguments[0], "apply", *arguments[2:]]
         yes = ["--yes", "--no-write-probe"] if arguments[1] in ("apply", "resume", "abort") else []
         # apply connects to the cluster, so the commands that it suggests do too.
+        started_at = self.environment.lab.now()
+        self.note_change()
         result, self.is_live = self.environment.run_cli(*arguments[1:], *yes), True
+        if ANNOUNCED_STALL.search(" ".join((result.out + result.err).split())):
+            self.outcome.announced_stalls.append((started_at, self.environment.lab.now()))
         if result.code and arguments[1] != "verify":
             return self.follow_refusal(arguments, result, depth, key)
         self.note(f"{' '.join(arguments)} -> {result.code}: {result.out.split(chr(10))[0]}")
@@ -414,7 +446,10 @@ class AdviceFollower:
         if key in self.ineffective:
             self.note(f"skips {lines[0]} ..., which had no effect before")
             return False
+        started_at = self.environment.lab.now()
         self.run_commands(lines, advice, depth)
+        if ANNOUNCED_STALL.search(advice.text):
+            self.outcome.announced_stalls.append((started_at, self.environment.lab.now() + ROLLOUT_SECONDS))
         if key[-1] == self.environment.fingerprint():
             self.ineffective.add(key)
         return True
@@ -435,6 +470,8 @@ class AdviceFollower:
                 self.note(f"cannot log in to {machine} because it is powered off")
                 self.switch_on([machine])
                 return
+            if not re.match(r"kubectl (get|logs|describe) ", line):
+                self.note_change()
             lab.view()
             self.environment.record_rows()
             try:

@@ -42,7 +42,9 @@ class Watch:
     before: frozenset[Database] = frozenset()
 
     def __post_init__(self) -> None:
-        self.before = frozenset(database for database in DATABASES if self._describe_quorum_loss(database))
+        self.before = frozenset(
+            database for database in DATABASES if describe_quorum_loss(self.lab, database, self.dying)
+        )
         self.lab.watches.append(self.check)
 
     def check(self) -> None:
@@ -50,23 +52,22 @@ class Watch:
             if (
                 database not in self.lost
                 and database not in self.before
-                and (loss := self._describe_quorum_loss(database))
+                and (loss := describe_quorum_loss(self.lab, database, self.dying))
             ):
                 self.lost[database] = f"{database} at {self.lab.now():.0f} s: {loss}"
 
-    def _describe_quorum_loss(self, database: Database) -> str:
-        """Describe the loss of quorum according to the most recent configuration, or return "" if there is quorum."""
-        statuses = [
-            (status, server.paused) for _, server in self.lab.machines.servers(database) if (status := server.status())
-        ]
-        if not statuses:
-            return "no server runs"
-        best, _ = max(
-            statuses, key=lambda server: (server[0].status == "cluster member", server[0].term, server[0].log_end)
-        )
-        entries, up = best.servers, {status.sid[:4] for status, paused in statuses if not paused}
-        alive = sum(entry[1] in up or host_of(entry[2]) in self.dying for entry in entries)
-        return f"{alive} of {len(entries)} members run" if entries and alive < majority(len(entries)) else ""
+
+def describe_quorum_loss(lab: Lab, database: Database, dying: Sequence[str] = ()) -> str:
+    """Describe the loss of quorum according to the most recent configuration, or return "" if there is quorum."""
+    statuses = [(status, server.paused) for _, server in lab.machines.servers(database) if (status := server.status())]
+    if not statuses:
+        return "no server runs"
+    best, _ = max(
+        statuses, key=lambda server: (server[0].status == "cluster member", server[0].term, server[0].log_end)
+    )
+    entries, up = best.servers, {status.sid[:4] for status, paused in statuses if not paused}
+    alive = sum(entry[1] in up or host_of(entry[2]) in dying for entry in entries)
+    return f"{alive} of {len(entries)} members run" if entries and alive < majority(len(entries)) else ""
 
 
 def watch_idle_rollout(lab: Lab) -> list[float]:

@@ -9,7 +9,9 @@ from harness.cluster.addresses import is_ip, join_list, split_list
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import request_output
+from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.steps import SetEnv
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 from harness.util.quoting import word
@@ -48,7 +50,9 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
         return
     addresses = _infer_addresses(view)
     value = word(f"NODE_IPS={join_list(addresses)}") if addresses else "NODE_IPS=<ADDRESSES>"
-    todo = "set NODE_IPS to the members' addresses. With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
+    stall = describe_stall(view, [SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses)])
+    todo = f"set NODE_IPS to the members' addresses{stall}. "
+    todo += "With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
     commands: tuple[str, ...] = (f"kubectl set env deployment/{CENTRAL} -n {word(view.namespace)} {value}",)
     if not addresses and view.from_input and not view.reports:
         todo = request_output(". It shows the addresses that NODE_IPS must list")

@@ -15,6 +15,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
@@ -29,6 +30,7 @@ from harness.procedures.diagnosis.servers import (
     quorum_size,
 )
 from harness.procedures.diagnosis.stray_servers import find_joining_servers
+from harness.procedures.steps import DeletePod
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 
@@ -161,16 +163,17 @@ def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Che
             servers = configured_servers(view, database)
             up, quorum = len(servers) - len(missing), quorum_size(servers)
             names = ", ".join(dict.fromkeys(server.name for server in missing))
-            leaving = [
-                member.name for member in missing if member.status and member.status.status.startswith("leaving")
-            ]
+            leaving = [member for member in missing if member.status and member.status.status.startswith("leaving")]
+            todo = ""
+            if leaving:  # A restart helps, because ovsdb/raft.c keeps the leaving state only in memory.
+                stall = describe_stall(view, [DeletePod(leaving[0].name, leaving[0].host)])
+                todo = f"restart the pod on {leaving[0].name}, because its server is stuck leaving the cluster{stall}"
             yield Observation(
                 f"{database} has lost quorum: {up} of {len(servers)} members running, "
                 f"{quorum} needed; missing: {names}",
                 "writes and membership changes are blocked until enough members return",
-                # A restart helps, because ovsdb/raft.c keeps the leaving state only in memory.
-                f"restart the pod on {leaving[0]}, because its server is stuck leaving the cluster" if leaving else "",
-                tuple(kubectl.restart_command(view, name) for name in leaving[:1]),
+                todo,
+                tuple(kubectl.restart_command(view, member.name) for member in leaving[:1]),
                 evidence=tuple(f"{database}: {describe_last_contact(server)}" for server in missing),
                 databases=(database.value,),
             )

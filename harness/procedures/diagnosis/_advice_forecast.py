@@ -1,0 +1,95 @@
+"""Apply the quorum forecast of plans to the kubectl commands that ``status`` suggests."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import split_list
+from harness.cluster.forecast import Forecast, Standing
+from harness.procedures.plan import StepForecast, forecast_steps
+from harness.procedures.steps import Label, ResumeRollout, RolloutStatus, Scale, SetEnv, Step, StopCentral
+from harness.procedures.steps._rollout_forecast import update_rollout
+from harness.util.phrases import join_names
+
+
+def passes_forecast(view: ClusterView, steps: Sequence[Step]) -> bool:
+    """Return whether ``steps`` keep quorum, or interrupt it only where that is unavoidable.
+
+    A database with fewer than three members stalls during every restart. And if one database has lost quorum, the
+    liveness probes keep stopping the other one, so a restart is acceptable if it lets a missing member start.
+    """
+    excluded = _find_excluded_members(view)
+    for database in DATABASES:
+        standing = _count_running(view, database)
+        if standing.margin < 0 and any(host in standing.members or not standing.members for host in excluded):
+            return True
+    return all(len(health.members(view, database)) < 3 for database in _find_stalled_databases(view, steps))
+
+
+def describe_stall(view: ClusterView, steps: Sequence[Step]) -> str:
+    """Return the warning to append to advice whose ``steps`` interrupt a quorum, or ""."""
+    stalled = _find_stalled_databases(view, steps)
+    return f" (writes stop in {join_names(map(str, stalled))} while the pods restart)" if stalled else ""
+
+
+def _count_running(view: ClusterView, database: Database) -> Standing:
+    """Return the standing of ``database``. Members count even without a leader, because an election is brief."""
+    return Standing(health.member_hosts(view, database), health.running_hosts(view, database))
+
+
+def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Database]:
+    """Return the databases that have enough running members for quorum, and may lose it during ``steps``."""
+    current = Forecast.from_view(view)
+    for database in DATABASES:
+        current = current.with_standing(database, _count_running(view, database))
+    rollout = current.rollout
+    if ResumeRollout(CENTRAL) in steps:
+        current = update_rollout(current, CENTRAL, paused=False)
+    # Unlike a plan, advice can meet outdated pods. A label, a replica or a resume may let their rollout continue.
+    can_continue = any(isinstance(step, Label | Scale | ResumeRollout) for step in steps)
+    outdated = rollout.outdated if rollout is not None and can_continue else frozenset()
+    steps = [step for step in steps if not isinstance(step, ResumeRollout)]
+    replaces_all = any(map(starts_rollout, steps))
+    # Kubernetes deletes the unready pods together, and replaces a Ready pod only after the others have become Ready.
+    without_unready = restored = current
+    for pod in view.pods_of(CENTRAL):
+        if pod.active and pod.address and not pod.ready and (replaces_all or pod.address in outdated):
+            without_unready = without_unready.with_host_down(pod.address)
+    for host in _find_awaited_members(view, steps) if replaces_all or can_continue else ():
+        restored = restored.with_host_up(host)
+    rows = forecast_steps([*steps, RolloutStatus("Deployment", CENTRAL)] if outdated else steps, restored)
+    return [database for database in DATABASES if _loses_quorum(database, current, without_unready, rows)]
+
+
+def _loses_quorum(
+    database: Database, current: Forecast, without_unready: Forecast, rows: Sequence[StepForecast]
+) -> bool:
+    margins = [without_unready.standing(database).margin, *(row.during[database.value] for row in rows)]
+    return min(margins) < 0 <= current.standing(database).margin
+
+
+def _find_awaited_members(view: ClusterView, steps: Sequence[Step]) -> list[str]:
+    """Return the members that are down, and that will run again before the rollout deletes a Ready pod.
+
+    An existing rollout also waits for a listed member whose node is down. A new rollout must not rely on that (P1).
+    """
+    excluded = _find_excluded_members(view)
+    if any(map(starts_rollout, steps)):
+        return excluded
+    ready = {node.address for node in view.nodes if node.ready}
+    return [*excluded, *(host for host in view.node_ips if host not in ready)]
+
+
+def starts_rollout(step: Step) -> bool:
+    """Return whether ``step`` makes Kubernetes replace the pods of ovn-central."""
+    return isinstance(step, StopCentral) or (isinstance(step, SetEnv) and step.workload == CENTRAL)
+
+
+def _find_excluded_members(view: ClusterView) -> list[str]:
+    """Return the members on Ready nodes that are down because they have no pod, or a NODE_IPS does not list them."""
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active)
+    placed = {pod.address for pod in pods if pod.address in (split_list(pod.env.get("NODE_IPS", "")) or view.node_ips)}
+    placed.intersection_update(view.node_ips)
+    excluded = {host for host in health.all_member_hosts(view) - placed if health.is_down(view, host)}
+    return [node.address for node in view.nodes if node.ready and node.address in excluded]
