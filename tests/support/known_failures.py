@@ -13,12 +13,13 @@ import re
 import tomllib
 from collections.abc import Iterable
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-TABLE = Path(__file__).parents[1] / "known_failures.toml"
+from tests.support.paths import ROOT
+
+TABLE = ROOT / "tests" / "known_failures.toml"
 
 
 class KnownFailureReproduced(Exception):
