@@ -21,7 +21,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.campaign import ReplayArguments
@@ -42,6 +42,8 @@ PACE = 15.0
 SIZES = 3, 5
 NAME = "kube-ovn-control-plane"
 MAX_MINIMIZED_FAILURES, SHRINK_RUNS = 6, 12
+STORED_RUNS = 3
+"""The number of runs per procedure whose results are stored individually, so that a test can repeat them."""
 
 README_HEAD = "| Procedure | Nodes | Write stall without faults (s) |"
 
@@ -50,7 +52,8 @@ def build_cases() -> list[Case]:
     """Return a case for each procedure on 3 and 5 nodes. The size includes the node that is added or removed."""
     cases = []
     for nodes in SIZES:
-        full_size, smaller = ClusterSpec(members=nodes, spares=1), ClusterSpec(members=nodes - 1, spares=1)
+        full_size = ClusterSpec(members=nodes, spares=1, versions=TODAY)
+        smaller = ClusterSpec(members=nodes - 1, spares=1, versions=TODAY)
         last, spare = f"{NAME}{nodes}", f"{NAME}{nodes + 1}"
         cases += [Case(PlanRequest(name, "remove", last), full_size, pace=PACE) for name in ("documented", "guarded")]
         cases += [Case(PlanRequest(name, "add", last), smaller, pace=PACE) for name in ("documented", "guarded")]
@@ -80,9 +83,9 @@ def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
     minimize_failures(procedures, jobs)
     for measurement in procedures:
         sample = f"a sample of {measurement.tally.runs}" if measurement.tally.runs < len(measurement.plans) else ""
-        save_row(
-            build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
-        )
+        row = build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
+        row["sample"] = {str(case.hits[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]}
+        save_row(row)
 
 
 def run_cases(procedures: Sequence[ProcedureMeasurement], jobs: int) -> None:
@@ -159,18 +162,14 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
         "subject": subject(case),
         "verb": case.wanted.verb,
         "nodes": case.spec.members + (case.wanted.verb == "add"),
+        "versions": case.spec.versions.options(),
         "survived": counted - tally.failed_runs - tally.verdicts[Verdict.LAID],
         "laid": tally.verdicts[Verdict.LAID],
         "counted": counted,
         "runs": tally.runs,
         "thereAre": total_cases,
         "partial": partial,
-        "undisturbed": {
-            "end": baseline.verdict.value,
-            "stall": round(max(baseline.stalls), 1),
-            "zero": round(baseline.at_zero),
-            "without": round(baseline.without),
-        },
+        "undisturbed": summarize(baseline),
         "worst": {name: round(worst.seconds) for name, worst in tally.worst.items()},
         "atZeroTolerance": {"runs": tally.exposure_cost.runs, "withoutQuorum": tally.exposure_cost.quorum_losses},
         "failing": [_serialize_failure(failure) for failure in tally.failures],
@@ -183,6 +182,16 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
             }
             for failure in tally.attributed_failures
         ],
+    }
+
+
+def summarize(run: RunSummary) -> dict[str, object]:
+    """Return the stored form of one run: its verdict, and its durations in simulated seconds."""
+    return {
+        "end": run.verdict.value,
+        "stall": round(max(run.stalls), 1),
+        "zero": round(run.at_zero),
+        "without": round(run.without),
     }
 
 

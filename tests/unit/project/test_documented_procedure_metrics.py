@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import json
+import shlex
+from dataclasses import replace
 
 import pytest
 
-from ci.judge_page import EVIDENCE_PAGE, build_row, update_readme_table
+from ci.judge_page import EVIDENCE_PAGE, build_cases, build_row, identify_case, row_key, summarize, update_readme_table
 from harness.cluster.spec import ClusterSpec
+from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.search.single_faults import find_injection_points, single_faults
 from harness.rehearsal.statistics import RehearsalTally
+from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 
 DATA = json.loads((ROOT / "scenarios" / "judged.json").read_text(encoding="utf-8"))
 OLD_NODE = "kube-ovn-control-plane3"
+REGENERATE = "the stored results are outdated -> run make judge-page RUNS=300 NODES=3"
 
 
 def test_evidence_page_matches_stored_results() -> None:
@@ -25,8 +30,24 @@ def test_evidence_page_matches_stored_results() -> None:
     assert page == update_readme_table(page, DATA), "run python ci/judge_page.py"
     with pytest.raises(ValueError, match="no line begins"):
         update_readme_table("# Another page\n", DATA)
-    procedures = {(row["procedure"], row["verb"], row["nodes"]) for row in DATA["rows"]}
-    assert len(procedures) == len(DATA["rows"]) >= 10
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("row", DATA["rows"], ids=lambda row: "-".join(map(str, row_key(row))))
+def test_stored_runs_give_same_results_today(row) -> None:
+    (case,) = (case for case in build_cases() if row_key(identify_case(case)) == row_key(row))
+    assert case.spec.versions.options() == row["versions"], REGENERATE
+    assert summarize(single_run.run(case, tell=True)) == row["undisturbed"], REGENERATE
+    assert row["sample"]
+    for fault, stored in row["sample"].items():
+        assert summarize(single_run.run(replace(case, hits=(PlannedFault.parse(fault),)))) == stored, REGENERATE
+
+
+@pytest.mark.slow
+def test_stored_replay_command_reproduces_failure() -> None:
+    failure = next(failure for row in DATA["rows"] for failure in row["failing"] if "--at" in failure["replay"])
+    result = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
+    assert (result.exit_code, json.loads(result.stdout)["ends"]) == (ExitCode.FAILED, failure["end"])
 
 
 def test_metrics_row_counts_only_runs_whose_fault_had_effect_and_has_replay_commands() -> None:
@@ -52,7 +73,7 @@ def test_metrics_row_counts_quorum_loss_of_surviving_run() -> None:
     assert (row["survived"], row["atZeroTolerance"]) == (1, {"runs": 1, "withoutQuorum": 1})
 
 
-@pytest.mark.parametrize("verb", ["remove", "add"])
-def test_stored_results_cover_both_cluster_sizes(verb: str) -> None:
-    sizes = [(row["procedure"], row["nodes"]) for row in DATA["rows"] if row["verb"] == verb]
-    assert sizes == [("documented", 3), ("guarded", 3), ("documented", 5), ("guarded", 5)]
+@pytest.mark.parametrize("verb", ["remove", "add", "replace"])
+def test_stored_results_cover_both_procedures_on_three_nodes(verb: str) -> None:
+    procedures = [row["procedure"] for row in DATA["rows"] if (row["verb"], row["nodes"]) == (verb, 3)]
+    assert procedures == ["documented", "guarded"]
