@@ -11,7 +11,6 @@ from tests.support.conformance.catalogue.compare import (
     find_difference,
     find_unexpected_reply,
 )
-from tests.support.conformance.catalogue.known import KNOWN_MISMATCHES
 from tests.support.conformance.catalogue.labels import (
     SAMPLES,
     STUDIED,
@@ -35,10 +34,6 @@ def test_case_names_are_unique() -> None:
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_case_script_round_trips_through_json(case: Case) -> None:
     assert read_script(to_json(case.script)) == case.script
-
-
-def test_known_differences_refer_to_existing_cases() -> None:
-    assert all(case in NAMES and family in FAMILIES for case, family in KNOWN_MISMATCHES)
 
 
 def test_every_required_behavior_has_conformance_case() -> None:
@@ -72,16 +67,14 @@ def test_every_conformance_case_has_current_recording_for_each_ovs_release_famil
 def test_simulator_matches_recording_of_real_servers(case: Case, release: str) -> None:
     recording = RECORDS[release][case.name]
     assert not find_unexpected_reply(case, recording.real, family_of(release))
-    if (case.name, family_of(release)) not in KNOWN_MISMATCHES:
-        assert not find_difference(case, recording.real, release, recording)
+    assert not find_difference(case, recording.real, release, recording)
 
 
 @pytest.mark.sampled("cases of the catalogue", 6)
 @pytest.mark.parametrize("family", FAMILIES)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_simulator_produces_all_allowed_replies_and_no_others(case: Case, family: str) -> None:
-    if (case.name, family) not in KNOWN_MISMATCHES:
-        assert not check_simulator(case, family)
+    assert not check_simulator(case, family)
 
 
 LIVE_RUNS = [(name, case) for name in (HOST, *SUITES) for case in CASES]
@@ -95,5 +88,4 @@ def test_simulator_matches_live_servers(name: str, case: Case) -> None:
     result = recorded.record_case(case, installation)
     if result == recorded.NEEDS_ROOT:
         pytest.skip("partitions require network namespaces and packet filters: run as root")
-    if (case.name, family_of(installation.version)) not in KNOWN_MISMATCHES:
-        assert not isinstance(result, str), result
+    assert not isinstance(result, str), result

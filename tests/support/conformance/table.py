@@ -1,7 +1,7 @@
 """Run the catalogue on the simulator and each OVS installation, and print a table (``make conformance``).
 
 The arguments are case names, and the default is all cases. Cases run in parallel, because the servers are mostly idle.
-The exit code is 1 if there is a mismatch that is not a known difference.
+The exit code is 1 if there is a mismatch.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from concurrent.futures import ProcessPoolExecutor
 
 from tests.support.conformance.catalogue import CASES, Case
 from tests.support.conformance.catalogue.compare import Verdict, check_simulator, compare, family_of
-from tests.support.conformance.catalogue.known import KNOWN_MISMATCHES, KNOWN_RATE_DIFFERENCES
+from tests.support.conformance.catalogue.known import KNOWN_RATE_DIFFERENCES
 from tests.support.conformance.catalogue.workspace import temporary_backend
 from tests.support.conformance.ovs_installations import HOST, SUITES, Installation, find, missing_message
 
@@ -35,10 +35,6 @@ def run_case(case: Case, installation: Installation) -> Verdict | str:
         return f"failed to run: {error}"
 
 
-def known_reason(verdict: Verdict) -> str:
-    return KNOWN_MISMATCHES.get((verdict.case, verdict.family), "")
-
-
 def format_cell(result: Verdict | str) -> str:
     """Return the text for an installation's column."""
     if isinstance(result, str):
@@ -50,11 +46,9 @@ def format_agreement(case_results: Sequence[Verdict | str]) -> str:
     """Return the text for the "agree" column."""
     verdicts = [verdict for verdict in case_results if isinstance(verdict, Verdict)]
     failed = [verdict for verdict in verdicts if not verdict.passed]
-    if any(isinstance(verdict, str) and verdict != NEEDS_ROOT for verdict in case_results) or not all(
-        map(known_reason, failed)
-    ):
+    if failed or any(isinstance(verdict, str) and verdict != NEEDS_ROOT for verdict in case_results):
         return "NO"
-    return "known difference" if failed else "yes" if verdicts else "-"
+    return "yes" if verdicts else "-"
 
 
 def format_simulator_cell(case: Case, releases: Sequence[str]) -> str:
@@ -102,7 +96,7 @@ def print_summary(results: Sequence[CaseResults], families: Sequence[str]) -> in
                 print(f"{case.name}, {family}: {verdict}")
                 continue
             for mismatch in filter(None, (verdict.fake, verdict.real, verdict.agree)):
-                print(f"{case.name}, {family}: {known_reason(verdict) or mismatch}")
+                print(f"{case.name}, {family}: {mismatch}")
     for (scenario, family), reason in KNOWN_RATE_DIFFERENCES.items():
         if family in families:
             print(f"known difference, {scenario}, {family}: {reason}")
@@ -110,8 +104,7 @@ def print_summary(results: Sequence[CaseResults], families: Sequence[str]) -> in
     run_count = sum(isinstance(verdict, Verdict) for _, case_results in results for verdict in case_results)
     print(
         f"{len(results)} cases, {run_count} runs on real servers: {agreements.count('yes')} cases agree, "
-        f"{agreements.count('known difference')} have known differences, {agreements.count('NO')} do not agree, "
-        f"{agreements.count('-')} could not run here"
+        f"{agreements.count('NO')} do not agree, {agreements.count('-')} could not run here"
     )
     return 1 if "NO" in agreements else 0
 

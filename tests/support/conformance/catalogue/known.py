@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-KNOWN_MISMATCHES: dict[tuple[str, str], str] = {}
-"""The reason for each known mismatch, by (case, release family)."""
-
 KNOWN_RATE_DIFFERENCES: dict[tuple[str, str], str] = {
     ("isolated_follower", "3.5"): (
         "a reconnecting follower deposes a healthy leader in 1 of 30 real runs, but in about 24 of 100 simulated "
