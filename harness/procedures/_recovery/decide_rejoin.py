@@ -131,7 +131,14 @@ def _arrange_joins(
     """Determine the files to set aside before ``nodes`` join, including the files on other ``discarded`` nodes."""
     without_pod = [node for node in nodes if view.central_pod(node.name) is None]
     outside = [(db, node) for node in view.nodes if node.name in discarded and node not in nodes for db in ahead]
+    outside = [(db, node) for db, node in outside if not _has_member_file(view, db, node, ahead)]
     return Joins(hosts, nodes, _find_rejoining_nodes(view, nodes, ahead), without_pod, outside)
+
+
+def _has_member_file(view: ClusterView, database: Database, node: Node, ahead: CopiesAhead) -> bool:
+    """Check whether ``node`` is in the running cluster of ``database``. Its other file may be from another cluster."""
+    is_member = node.address in health.member_hosts(view, database)
+    return is_member and database not in _find_foreign_servers(view, node, ahead)
 
 
 def _find_rejoining_nodes(view: ClusterView, nodes: list[Node], ahead: CopiesAhead) -> list[RejoiningNode]:
