@@ -22,13 +22,14 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup, ClearFiles, FoundCluster, SetAside
 from tests.support.truth.random_choices import RandomChoices
+from tests.support.truth.seeds import shift_by_seed
 
 DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 30, 2_000, 100
 
 
 def seed_ranges() -> list[range]:
     if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(DEFAULT_SEEDS), range(591, 592), range(30160, 30161), range(51081, 51082)]
+        return [range(DEFAULT_SEEDS)]
     return [range(first, first + SEEDS_PER_CASE) for first in range(0, NIGHTLY_SEEDS, SEEDS_PER_CASE)]
 
 
@@ -99,7 +100,16 @@ def describe_data_loss(
 
 
 @pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_plans_never_discard_most_complete_copy(numbers: range) -> None:
+def test_plans_never_discard_most_complete_copy(numbers: range, pytestconfig: pytest.Config) -> None:
+    assert_plans_keep_most_complete_copy(shift_by_seed(numbers, pytestconfig))
+
+
+@pytest.mark.parametrize("number", [591, 30160, 51081])
+def test_plans_keep_most_complete_copy_for_seeds_that_once_failed(number: int) -> None:
+    assert_plans_keep_most_complete_copy(range(number, number + 1))
+
+
+def assert_plans_keep_most_complete_copy(numbers: range) -> None:
     failures, allowed = [], 0
     for number in numbers:
         draw = RandomChoices(number)

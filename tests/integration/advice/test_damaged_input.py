@@ -15,13 +15,15 @@ from tests.support.pasted.damaged_outages import (
     follow_advice,
 )
 from tests.support.pasted.node_output import add_checksum
+from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_damaged_lines_never_cause_loss_of_further_rows(kind: str) -> None:
-    first = KINDS.index(kind) * INPUTS_PER_OUTAGE
+def test_damaged_lines_never_cause_loss_of_further_rows(kind: str, pytestconfig: pytest.Config) -> None:
+    outage_number = shift_number(0, pytestconfig) * len(KINDS) + KINDS.index(kind)
+    first = outage_number * INPUTS_PER_OUTAGE
     assert [seed for seed in range(first, first + 6) if find_harmful_commands(*create_input(seed))] == []
 
 

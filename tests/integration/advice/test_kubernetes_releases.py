@@ -12,6 +12,7 @@ from harness.tape import Tape
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import run_plan_commands, watch_idle_rollout
+from tests.support.truth.seeds import shift_number
 
 STATUS_COMMANDS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb status", "kubectl ko sb status")
 
@@ -19,8 +20,11 @@ STATUS_COMMANDS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb stat
 @pytest.mark.sampled("steps typed blindly", 100)
 @pytest.mark.parametrize("seed", range(100))
 @pytest.mark.parametrize("minor", [20, 22, 27, 32, 36])
-def test_printed_remove_commands_are_safe_if_kubernetes_version_is_unknown(minor: int, seed: int) -> None:
+def test_printed_remove_commands_are_safe_if_kubernetes_version_is_unknown(
+    minor: int, seed: int, pytestconfig: pytest.Config
+) -> None:
     """The order in which a rollout deletes pods changed in Kubernetes 1.22, and has been partly random since."""
+    seed = shift_number(seed, pytestconfig)
     lab = Lab(ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")), Tape(seed=seed), since=0.0)
     lab.sleep(40.0 + 17 * (seed % 25))  # Vary the age, because Kubernetes compares pod ages on a logarithmic scale.
     known = read_cluster([Text(command, run_command(lab, command).out) for command in STATUS_COMMANDS])

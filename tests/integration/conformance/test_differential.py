@@ -17,6 +17,7 @@ from tests.support.conformance.language import Kill, Operation, Read, Script, Wa
 from tests.support.conformance.language import script as read_script
 from tests.support.conformance.ovs_installations import HOST, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, SeededChoices, SyntheticNames
+from tests.support.truth.seeds import shift_number
 
 SEEDS = range(6)
 
@@ -56,7 +57,8 @@ def test_shrink_keeps_only_required_operations() -> None:
 
 @pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.parametrize("seed", SEEDS)
-def test_random_script_matches_real_servers(seed: int) -> None:
+def test_random_script_matches_real_servers(seed: int, pytestconfig: pytest.Config) -> None:
+    seed = shift_number(seed, pytestconfig)
     require_installation(HOST)
     script = generate(seed, cuts=os.geteuid() == 0)
     # Real servers can miss heartbeats on a busy machine, so a difference counts only if it occurs twice.

@@ -23,6 +23,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
+from tests.support.truth.seeds import shift_number
 
 SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
 RUNBOOKS = RUNBOOKS_DIR / "literal"
@@ -46,7 +47,10 @@ def mutate(text: str, seed: int) -> str:
 @needs_kubectl
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("name", NAMES)
-def test_harmful_script_always_has_lint_error(tmp_path: Path, name: str, seed: int) -> None:
+def test_harmful_script_always_has_lint_error(
+    tmp_path: Path, name: str, seed: int, pytestconfig: pytest.Config
+) -> None:
+    seed = shift_number(seed, pytestconfig)
     path = tmp_path / name
     path.write_text(mutate((RUNBOOKS / name).read_text(encoding="utf-8"), seed), encoding="utf-8")
     run = scripts.run_script(path, scripts.infer_program_cluster(path, ClusterSpec(spares=1)))

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
 
-from bench.pairs import PAIRS_DIR, check_pair, is_blamed, load_pairs
+from bench.pairs import PAIRS_DIR, is_blamed, load_pairs, run_gate
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 
 PAIRS = load_pairs()
 RUNS = 3
 
-# Each entry has the checks that the gate misses for a pair, and the cause.
-KNOWN_MISSES = {
-    "replace_with_options": ({"twin blamed"}, "the last line is blamed"),
-    "replace_with_spare": ({"twin blamed"}, "a later line is blamed"),
-}
+needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 
 CASES = [
     pytest.param(name, marks=pytest.mark.needs_libraries if pair.form == "ansible" else ())
@@ -24,18 +22,33 @@ CASES = [
 ]
 
 
+def find_misses(name: str, directory: Path) -> list[str]:
+    """Gate a twin, and return a signature if the gate blames the wrong lines. A wrong verdict is never exempt."""
+    pair = PAIRS[name]
+    twin = run_gate(pair, pair.build_twin(), directory / "twin", RUNS)
+    assert twin.returncode == 1, f"the gate's output is in {directory}"
+    (subject,) = json.loads(twin.stdout)["subjects"]
+    if is_blamed(pair, subject):
+        return []
+    lines = sorted({str(story["line"]) for story in subject["stories"]})
+    return [f"{name}: blames line {', '.join(lines)}"]
+
+
 @pytest.mark.slow
 @pytest.mark.sampled("procedure pairs", 10)
-@pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
+@needs_sandbox
 @pytest.mark.parametrize("name", CASES)
 def test_gate_passes_correct_procedure_and_fails_twin_at_bug(name: str, tmp_path: Path) -> None:
-    result = check_pair(PAIRS[name], tmp_path, RUNS)
+    correct = run_gate(PAIRS[name], PAIRS[name].source, tmp_path / "correct", RUNS)
+    assert correct.returncode == 0, f"the gate's output is in {tmp_path}"
+    assert find_unlisted("pairs", find_misses(name, tmp_path)) == []
 
-    misses = {check for check, is_met in result.items() if not is_met}
-    known_misses, cause = KNOWN_MISSES.get(name, (set(), ""))
-    assert misses <= known_misses, f"the gate's output is in {tmp_path}"
-    if misses:
-        pytest.xfail(cause)
+
+@pytest.mark.slow
+@needs_sandbox
+@pytest.mark.parametrize("failure", stored_cases("pairs"))
+def test_gate_blames_bug_in_stored_pair(failure: KnownFailure, tmp_path: Path) -> None:
+    failure.raise_if_reproduced(find_misses(failure.state["pair"], tmp_path))
 
 
 def test_manifest_lists_every_procedure() -> None:

@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster.spec import TODAY, ClusterSpec
-from tests.support.generated.forms import Operation, Procedure, find_unsafe_forms, generate
+from tests.support.generated.forms import (
+    Operation,
+    Procedure,
+    find_disagreements,
+    find_unsafe_forms,
+    generate,
+    load_procedure,
+)
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
+from tests.support.truth.seeds import shift_number
 
 SPEC = ClusterSpec(members=3, versions=TODAY)
 FIRST, SECOND, THIRD = SPEC.node_names()
@@ -14,8 +23,14 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.sampled("forms of a procedure", 8)
 @pytest.mark.parametrize("seed", range(32))
-def test_generated_procedure_gets_same_safety_verdict_in_every_form(tmp_path, seed: int) -> None:
-    assert len(set(find_unsafe_forms(generate(seed), tmp_path).values())) == 1
+def test_generated_procedure_gets_same_safety_verdict_in_every_form(tmp_path, seed: int, pytestconfig) -> None:
+    procedure = generate(shift_number(seed, pytestconfig))
+    assert find_unlisted("forms", find_disagreements(procedure, tmp_path)) == [], procedure
+
+
+@pytest.mark.parametrize("failure", stored_cases("forms"))
+def test_stored_procedure_gets_same_safety_verdict_in_every_form(tmp_path, failure: KnownFailure) -> None:
+    failure.raise_if_reproduced(find_disagreements(load_procedure(failure.state), tmp_path))
 
 
 @pytest.mark.parametrize("is_checked", [False, True])

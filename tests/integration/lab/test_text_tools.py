@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, compare, compare_generated
+from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")
 COMMANDS_PER_CASE = 100
@@ -60,7 +61,8 @@ def test_tool_declines_what_it_does_not_implement(command: str) -> None:
 @pytest.mark.slow
 @pytest.mark.sampled("text tools", 20)
 @pytest.mark.parametrize("first_seed", range(0, 20 * COMMANDS_PER_CASE, COMMANDS_PER_CASE))
-def test_generated_commands_match_or_are_declined(first_seed: int) -> None:
+def test_generated_commands_match_or_are_declined(first_seed: int, pytestconfig: pytest.Config) -> None:
+    first_seed = shift_number(first_seed, pytestconfig)
     for tool in TOOLS:
         comparisons = [compare_generated(tool, first_seed + offset) for offset in range(COMMANDS_PER_CASE)]
         assert [comparison for comparison in comparisons if comparison.outcome == DIFFERENT] == []

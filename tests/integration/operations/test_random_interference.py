@@ -33,6 +33,7 @@ from harness.runner.session import MonitoredExecutor
 from tests.support.cli import error_message
 from tests.support.operations.backend_adapter import RECENT, connect_kube_executor
 from tests.support.operations.operators import Operators
+from tests.support.truth.seeds import shift_number
 
 NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
@@ -111,8 +112,8 @@ KINDS = (image, pause, resume, label, slow, lock, clock, refusing(409, 20.0), re
 
 
 @pytest.mark.parametrize("seed", range(len(KINDS)))
-def test_change_finishes_despite_interference(seed: int, tmp_path: Path) -> None:
-    rng = random.Random(seed)
+def test_change_finishes_despite_interference(seed: int, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    rng = random.Random(shift_number(seed, pytestconfig))
     interfere, (members, verb, node, spare) = KINDS[seed % len(KINDS)], rng.choice(CHANGES)
     request, undo, ends = PlanRequest("guarded", verb, node, spare), [], []
     spec = ClusterSpec(members=members, spares=1, versions=RECENT)
@@ -162,10 +163,10 @@ def assert_unharmed(lab: SimulatedExecutor, interference: object) -> None:
 @pytest.mark.parametrize("seed", range(len(KINDS)))
 @pytest.mark.parametrize("command", ["resume", "abort --back"])
 def test_killed_run_is_resumed_or_rolled_back_despite_interference(
-    command: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    command: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pytestconfig: pytest.Config
 ) -> None:
     rng, flags, undo, prepare = (
-        random.Random(f"{command} {seed}"),
+        random.Random(f"{command} {shift_number(seed, pytestconfig)}"),
         ("--yes", "--no-writes"),
         [],
         operate.acquire_lock,

@@ -22,6 +22,7 @@ from harness.operations._restore_difference import with_comparison
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestoreBackup, StageBackup
 from tests.support.kept_rows.servers import call, wait_until
+from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 NB, SB = Database.NB, Database.SB
@@ -134,7 +135,10 @@ def _assert_members_have(network, expected):
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("offline", [False, True])
-def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(network, tmp_path, seed, offline):
+def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(
+    network, tmp_path, seed, offline, pytestconfig
+):
+    seed = shift_number(seed, pytestconfig)
     rng, path, touched = random.Random(seed), tmp_path / "nb.backup", set()
     for _ in range(1 if offline else 4):
         touched |= {network.change_randomly(rng) for _ in range(20)}
@@ -232,8 +236,9 @@ def test_restore_commits_first_attempt_and_keeps_concurrent_pod_changes(network,
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, seed):
+def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, seed, pytestconfig):
     """The writes correspond to five changes a second, with 30 s for the copy and 1 s for each further attempt."""
+    seed = shift_number(seed, pytestconfig)
     rng, path, latest = random.Random(seed), tmp_path / "nb.backup", {}
 
     def change_pods(count):

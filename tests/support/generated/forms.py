@@ -8,21 +8,27 @@ from __future__ import annotations
 import random
 import sys
 import tempfile
-from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
+from unittest import mock
 
 from harness.addons.gate.script_campaign import FAULTS, SCRIPT_REQUEST
 from harness.addons.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
-from harness.cluster import DATABASES
+from harness.cluster import DATABASES, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.invariants import OperatorAction, Violation
+from harness.invariants.procedure import QuorumMargin
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.verdict import Verdict
+from harness.util.tagged_text import find_tag
 
 HELPERS = """\
 set -e
@@ -52,6 +58,30 @@ class Procedure:
     fault: str
     target: str
     after: int
+
+
+@dataclass(frozen=True)
+class Action:
+    """A pod deletion or a kick, with the state that it met. ``live_hosts`` has a set for nb and one for sb."""
+
+    at: float
+    fault_age: float
+    """The seconds since the fault started or ended."""
+    live_hosts: tuple[frozenset[str], ...]
+
+
+@dataclass(frozen=True)
+class FormRun:
+    summary: single_run.RunSummary
+    actions: list[Action]
+
+
+def load_procedure(state: dict[str, Any]) -> Procedure:
+    """Build a procedure from its state in the table of known failures, where nodes are numbered from 1."""
+    spec = ClusterSpec(members=state["members"], versions=TODAY)
+    names = dict(enumerate(spec.node_names(), 1))
+    operations = tuple(Operation(**{**fields, "node": names[fields["node"]]}) for fields in state["operations"])
+    return Procedure(spec, operations, state["fault"], names[state["target"]], state["after"])
 
 
 def generate(seed: int) -> Procedure:
@@ -113,14 +143,29 @@ def to_commands(procedure: Procedure) -> tuple[list[str], PlannedFault]:
     return commands, hit
 
 
-def find_unsafe_forms(procedure: Procedure, directory: Path) -> dict[str, bool]:
-    """Return whether the verdict of each form is ``unsafe``."""
+@contextmanager
+def record_actions() -> Iterator[list[Action]]:
+    """Record each kick and each deletion of an ovn-central pod that a procedure sends."""
+    actions, check = [], QuorumMargin.on_act
+
+    def record(invariant: QuorumMargin, act: OperatorAction) -> None:
+        is_deletion = act.what == "delete_pod" and str(act.arguments[0]).startswith("ovn-central")
+        if act.is_own and (is_deletion or act.what == "kick"):
+            live_hosts = tuple(health.live_hosts(act.view, database) for database in DATABASES)
+            actions.append(Action(act.at, act.at - invariant.context.disturbed, live_hosts))
+        check(invariant, act)
+
+    with mock.patch.object(QuorumMargin, "on_act", record):
+        yield actions
+
+
+def run_forms(procedure: Procedure, directory: Path) -> dict[str, FormRun]:
     spec = procedure.spec
     plan_steps, hit = to_steps(procedure)
     plan = Plan(ProcedureName.RUNBOOK, PlanVerb.LOOK, None, None, tuple(plan_steps))
-    verdicts = {
-        "python": single_run.run(Case(PlanRequest(plan.procedure, plan.verb, "", given=plan), spec, (hit,))).verdict
-    }
+    with record_actions() as actions:
+        summary = single_run.run(Case(PlanRequest(plan.procedure, plan.verb, "", given=plan), spec, (hit,)))
+    runs = {"python": FormRun(summary, actions)}
     commands, hit = to_commands(procedure)
     texts = {
         "script.sh": "\n".join(["#!/bin/bash", *commands, ""]),
@@ -129,31 +174,57 @@ def find_unsafe_forms(procedure: Procedure, directory: Path) -> dict[str, bool]:
     for name, text in texts.items():
         (directory / name).write_text(text)
         # With pauses, the commands of the runbook would meet another state of the cluster.
-        run = run_script(directory / name, spec, [hit], way=INTERPRETED, pace=0.0)
+        with record_actions() as actions:
+            run = run_script(directory / name, spec, [hit], way=INTERPRETED, pace=0.0)
         assert not run.refused, run.refused
-        verdicts[name] = run.summary(Case(SCRIPT_REQUEST, spec, (hit,))).verdict
-    return {name: verdict is Verdict.UNSAFE for name, verdict in verdicts.items()}
+        runs[name] = FormRun(run.summary(Case(SCRIPT_REQUEST, spec, (hit,))), actions)
+    return runs
+
+
+def find_unsafe_forms(procedure: Procedure, directory: Path) -> dict[str, bool]:
+    """Return whether the verdict of each form is ``unsafe``."""
+    return {name: run.summary.verdict is Verdict.UNSAFE for name, run in run_forms(procedure, directory).items()}
+
+
+def find_disagreements(procedure: Procedure, directory: Path) -> list[str]:
+    """Return a signature for each form that is not unsafe, if another form is."""
+    runs = run_forms(procedure, directory)
+    unsafe = [name for name, run in runs.items() if run.summary.verdict is Verdict.UNSAFE]
+    if not unsafe:
+        return []
+    failed = runs[unsafe[0]]
+    violation = find_tag(failed.summary.reasons[0], Violation)
+    assert violation is not None, failed.summary.reasons
+    assert violation.at is not None, failed.summary.reasons
+    index = max(index for index, action in enumerate(failed.actions) if action.at <= violation.at)
+    signatures = []
+    for name, run in runs.items():
+        if name not in unsafe:
+            symptom = f"{unsafe[0]} violates {violation.invariant}, {name} is {run.summary.verdict.value}"
+            signatures.append(f"{procedure.fault}: {symptom}: {compare_actions(failed, run, index)}")
+    return signatures
+
+
+def compare_actions(failed: FormRun, other: FormRun, index: int) -> str:
+    """Describe the state that the ``other`` form met at the action at which the ``failed`` form became unsafe."""
+    if index >= len(other.actions):
+        return "it stopped before the action"
+    action, unsafe_action = other.actions[index], failed.actions[index]
+    if action.live_hosts == unsafe_action.live_hosts:
+        return f"it met the same members, {action.fault_age:.0f} s after the fault"
+    if all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts)):
+        return "it met more live members"
+    return "it met other live members"
 
 
 def main(first_seed: int, count: int) -> None:
-    totals = Counter[str]()
+    different = 0
     with tempfile.TemporaryDirectory() as directory:
         for seed in range(first_seed, first_seed + count):
-            procedure = generate(seed)
-            unsafe = find_unsafe_forms(procedure, Path(directory))
-            outcome = "unsafe" if all(unsafe.values()) else "different" if any(unsafe.values()) else "safe"
-            totals[outcome] += 1
-            print(
-                seed,
-                outcome,
-                *(
-                    (unsafe, procedure.operations, procedure.fault, procedure.target, procedure.after)
-                    if outcome == "different"
-                    else ()
-                ),
-                flush=True,
-            )
-    print(dict(totals))
+            if signatures := find_disagreements(generate(seed), Path(directory)):
+                different += 1
+                print(f"seed {seed}: {'; '.join(signatures)}", flush=True)
+    print(f"the forms disagree on {different} of {count} procedures")
 
 
 if __name__ == "__main__":

@@ -27,7 +27,10 @@ DOWNTIME = 90.0
 RETURN_TIME = 420.0
 """The time that a rebooted member gets to start, in seconds. It covers the kubelet's longest back-off."""
 MAX_STALL = 30.0
-"""The longest write stall that counts as keeping quorum, in seconds. It allows several elections on slow links."""
+"""The longest write stall that counts as keeping quorum, in seconds. It allows several elections on slow links.
+
+As in a rehearsal, it excludes ovn-northd's back-off by default, during which both databases accept writes.
+"""
 
 NODE_FAULTS = (
     *(FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.PAUSE, FaultKind.PARTITION, FaultKind.ONE_WAY),
@@ -49,7 +52,7 @@ class Comparison:
     """The ID of the first check that refused the stop."""
 
 
-def compare(seed: int) -> Comparison:
+def compare(seed: int, *, with_backoff: bool = False) -> Comparison:
     choice = random.Random(seed)
     members = choice.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
     spec = ClusterSpec(members=members, spares=1, versions=choice.choice((TODAY, EXAMPLE_VERSIONS)))
@@ -67,7 +70,7 @@ def compare(seed: int) -> Comparison:
         stopping = choice.sample(names, 2 if members > 1 and choice.random() < 0.15 else 1)
         reason = next((check.id for check in check_live_stop(lab, stopping) if check.verdict == "refused"), "")
         state = f"{members} members; {'; '.join(events) or 'healthy'}; stop {', '.join(stopping)}"
-        return Comparison(seed, state, not reason, _stop_and_find_harm(lab, stopping), reason)
+        return Comparison(seed, state, not reason, _stop_and_find_harm(lab, stopping, with_backoff), reason)
 
 
 def _disturb(lab, event, node: str, other: str) -> None:
@@ -98,7 +101,7 @@ def _disturb(lab, event, node: str, other: str) -> None:
         lab.scale(CENTRAL, lab.spec.members - 1)
 
 
-def _stop_and_find_harm(lab, stopping: list[str]) -> str:
+def _stop_and_find_harm(lab, stopping: list[str], with_backoff: bool) -> str:
     """Reboot the nodes, and return what went wrong, or "" if quorum held and the running members came back."""
     machines = [machine for name in stopping if _has_active_server(machine := lab.machines.hosts[name])]
     servers = [(machine, db, machine.disks[db].header.sid) for machine in machines for db in machine.disks]
@@ -106,6 +109,8 @@ def _stop_and_find_harm(lab, stopping: list[str]) -> str:
     lab.inject(Fault(FaultKind.NODE_DOWN, tuple(stopping)))
     lab.sleep(DOWNTIME)
     history = lab.client().stop()
+    if not with_backoff:
+        history = history.without_backoff()
     if oracle.seconds_without_quorum:
         return f"no quorum for {oracle.seconds_without_quorum:.0f} s"
     for database in DATABASES:
@@ -135,10 +140,11 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--count", type=int, default=200)
     parser.add_argument("-v", action="store_true", help="also list the unnecessary refusals")
+    parser.add_argument("--with-backoff", action="store_true", help="count ovn-northd's back-off as a stall")
     options = parser.parse_args()
     totals, reasons = Counter(), Counter()
     for seed in range(options.first, options.first + options.count):
-        result = compare(seed)
+        result = compare(seed, with_backoff=options.with_backoff)
         kind = {(True, True): "wrong yes", (True, False): "right yes", (False, True): "right no"}.get(
             (result.is_allowed, bool(result.harm)), "unnecessary no"
         )

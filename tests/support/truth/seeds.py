@@ -10,5 +10,9 @@ CLUSTERS_PER_SEED = 100_000
 
 def shift_by_seed(numbers: range, config: pytest.Config) -> range:
     """Return the cluster numbers to test instead of ``numbers``. They are unchanged if no seed is set."""
-    offset = (config.getoption("ovn_seed") or 0) * CLUSTERS_PER_SEED
-    return range(numbers.start + offset, numbers.stop + offset)
+    return range(shift_number(numbers.start, config), shift_number(numbers.stop, config))
+
+
+def shift_number(number: int, config: pytest.Config) -> int:
+    """Return the cluster number to test instead of ``number``. It is unchanged if no seed is set."""
+    return number + (config.getoption("ovn_seed") or 0) * CLUSTERS_PER_SEED

@@ -15,6 +15,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.runner import Runner
 from harness.tape import Tape
+from tests.support.truth.seeds import shift_number
 
 FAULTS = (FaultKind.CRASH, FaultKind.PARTITION, FaultKind.ONE_WAY, FaultKind.PAUSE, FaultKind.NODE_DOWN)
 RECOVERIES = (FaultKind.HEAL, FaultKind.RESUME, FaultKind.NODE_UP)
@@ -39,7 +40,8 @@ def test_model_status_fields_match_view_fields_in_order() -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_cached_view_is_current_after_random_faults(seed: int) -> None:
+def test_cached_view_is_current_after_random_faults(seed: int, pytestconfig: pytest.Config) -> None:
+    seed = shift_number(seed, pytestconfig)
     executor = SimulatedExecutor(ClusterSpec(members=3), Tape(seed=seed))
     rng = random.Random(seed)
     names = executor.spec.node_names()

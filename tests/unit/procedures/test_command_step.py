@@ -153,7 +153,7 @@ def run_in_shell(line, lab_uid=""):
     return subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
 
 
-@settings(max_examples=15, deadline=None, derandomize=True)
+@settings(max_examples=15, deadline=None)
 @example(["a  # b", "$label", "<ID>", "$(id) `id`", "", "it's", "\\", "中文", "*"], False)
 @given(st.lists(st.text("a '\"\\$#<A>;&`", max_size=8), max_size=4), st.booleans())
 def test_exported_command_receives_exact_arguments(arguments, until_success):

@@ -28,6 +28,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.session import MonitoredExecutor
 from tests.support.step_lookup import hit
+from tests.support.truth.seeds import shift_number
 
 HISTORIES = (
     *(("guarded",), ("documented",), ("guarded", "stray"), ("documented", "stray"), ("stray",), ("stray", "stray")),
@@ -157,8 +158,8 @@ def run_case(number: int) -> str:
 
 @pytest.mark.sampled("half-done clusters", 30)
 @pytest.mark.parametrize("number", range(60))
-def test_plan_for_partially_changed_cluster_never_loses_quorum(number: int) -> None:
-    run_case(number)
+def test_plan_for_partially_changed_cluster_never_loses_quorum(number: int, pytestconfig: pytest.Config) -> None:
+    run_case(shift_number(number, pytestconfig))
 
 
 def test_most_partially_changed_clusters_have_allowed_plan() -> None:

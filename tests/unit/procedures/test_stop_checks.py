@@ -24,6 +24,7 @@ from harness.report._stop_verdict import format_stop_verdict
 from tests.support.cli import TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.maintenance.truth import compare
+from tests.support.truth.seeds import shift_by_seed
 
 A, B, C, D, E = ClusterSpec(members=5).node_names()
 
@@ -141,6 +142,13 @@ def test_stop_is_refused_if_member_looks_harmless(seed: int) -> None:
     assert (result.is_allowed, bool(result.harm)) == (False, True), result
 
 
+@pytest.mark.slow
+def test_allowed_stop_keeps_quorum_if_another_of_five_members_restarts() -> None:
+    result = compare(20078)
+    assert (result.is_allowed, result.harm) == (True, ""), result
+    assert compare(20078, with_backoff=True).harm, "ovn-northd must reconnect slowly in this state"
+
+
 def test_node_without_member_may_stop_during_outage(create_lab) -> None:
     lab = create_lab()
     lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
@@ -199,8 +207,8 @@ def test_stop_rejects_bad_arguments(arguments) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", range(20 if os.environ.get("OVN_SAMPLE") == "all" else 1))
-def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int) -> None:
-    results = [compare(seed) for seed in range(100 * batch, 100 * batch + 100)]
+def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int, pytestconfig: pytest.Config) -> None:
+    results = [compare(seed) for seed in shift_by_seed(range(100 * batch, 100 * batch + 100), pytestconfig)]
     assert [result for result in results if result.is_allowed and result.harm] == []
     assert sum(result.is_allowed for result in results) >= 15
     assert sum(bool(result.harm) for result in results) >= 15

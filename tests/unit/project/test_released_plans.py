@@ -11,11 +11,21 @@ import pytest
 from click.testing import Result
 
 from harness.errors import ExitCode
+from harness.invariants import NoLostWrite
 from harness.procedures.plan import load
 from tests.support.cli import OLD_NODE, error_message, ovnswap
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 from tests.support.messages import mentions
 from tests.support.paths import RELEASED_DIR
 from tests.support.releases import PLAN_ARGUMENTS, RELEASES, SAVED, THIRD
+
+DOCUMENTED_EXIT_CODES = {
+    "documented-remove": ExitCode.FAILED,
+    "documented-replace": ExitCode.FAILED,
+    "documented-repair": ExitCode.FAILED,
+    "documented-recover": ExitCode.NEEDS_ATTENTION,
+}
+"""The plans that reproduce a flaw of the Kube-OVN documentation, which ``apply`` must report."""
 
 
 @pytest.fixture
@@ -40,23 +50,40 @@ def run_on_plan(command: str, path: Path, *options: str) -> Result:
 
 @pytest.mark.parametrize(("commit", "name"), SAVED)
 def test_apply_runs_saved_steps_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
-    """A documented plan may fail in any release, because that procedure can leave the cluster unhealthy."""
     path = saved(commit, name)
     plan = load(path.read_text(encoding="utf-8"))
     result = run_on_plan("apply", path, "-o", "json")
     assert [step["title"] for step in json.loads(result.stdout)["steps"]] == [step.title for step in plan.steps]
-    assert result.exit_code == ExitCode.OK or plan.procedure == "documented"
+    assert result.exit_code == DOCUMENTED_EXIT_CODES.get(name, ExitCode.OK), result.output
+
+
+def find_rehearsal_failures(path: Path, seed: int | None = None) -> list[str]:
+    """Rehearse a saved plan with killed runs, and return a signature for each kind of failure."""
+    options = ["--faults", "operator-dies", "--runs", "4", "--jobs", "1", "-o", "json"]
+    if seed is not None:
+        options += ["--seed", str(seed)]
+    result = run_on_plan("rehearse", path, *options)
+    report = json.loads(result.stdout)
+    assert report["planDigest"] == json.loads(path.read_text(encoding="utf-8"))["digest"]
+    assert result.exit_code == (ExitCode.FAILED if report["failing"] else ExitCode.OK), result.output
+    assert NoLostWrite.id not in report["failuresByInvariant"], result.output
+    plan = f"{path.parent.name}/{path.stem} violates {', '.join(sorted(report['failuresByInvariant'])) or 'nothing'}"
+    return [f"{plan}: {failure['what']}" for failure in report["failing"]]
 
 
 @pytest.mark.sampled("rehearsals of saved plans", 8)
 @pytest.mark.parametrize(("commit", "name"), [one for one in SAVED if "documented" not in one[1]])
-def test_rehearse_uses_saved_plan_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
-    """The rehearsal may fail, because the first release's plan for two members can end without a leader."""
-    path = saved(commit, name)
-    faults = ("--faults", "operator-dies", "--runs", "4", "--jobs", "1")
-    result = run_on_plan("rehearse", path, *faults, "-o", "json")
-    assert result.exit_code in (ExitCode.OK, ExitCode.FAILED), result.output
-    assert json.loads(result.stdout)["planDigest"] == json.loads(path.read_text(encoding="utf-8"))["digest"]
+def test_rehearse_uses_saved_plan_unchanged(
+    saved: Callable[[str, str], Path], commit: str, name: str, pytestconfig: pytest.Config
+) -> None:
+    failures = find_rehearsal_failures(saved(commit, name), pytestconfig.getoption("ovn_seed"))
+    assert find_unlisted("released-plans", failures) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("failure", stored_cases("released-plans"))
+def test_rehearse_passes_stored_plan(saved: Callable[[str, str], Path], failure: KnownFailure) -> None:
+    failure.raise_if_reproduced(find_rehearsal_failures(saved(failure.state["release"], failure.state["plan"])))
 
 
 @pytest.mark.parametrize("lab", [f"--begin node-loss@{THIRD}", f"--begin node-loss@{OLD_NODE}", "--members 5"])

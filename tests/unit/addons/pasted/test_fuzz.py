@@ -78,7 +78,7 @@ def has_only_valid_names(view: ClusterView) -> bool:
     )
 
 
-@settings(max_examples=40, derandomize=True)
+@settings(max_examples=40)
 @given(st.randoms(use_true_random=False), st.permutations(range(len(SAMPLES))), st.integers(2, 5))
 def test_corrupted_input_gives_valid_view_or_bad_input(rng: random.Random, order: list[int], count: int) -> None:
     texts = [SAMPLES[n] if rng.random() < 0.4 else corrupt(rng, SAMPLES[n]) for n in order[:count]]
@@ -92,7 +92,7 @@ def test_corrupted_input_gives_valid_view_or_bad_input(rng: random.Random, order
     assert rejection is None or (rejection.seen and rejection.todo)
 
 
-@settings(max_examples=30, derandomize=True)
+@settings(max_examples=30)
 @given(st.text(alphabet="ab1:{}[]\"'-> |\n\t\r\x1b#$%ovn-central/", max_size=300))
 def test_random_text_is_rejected(text: str) -> None:
     with pytest.raises(BadInput):

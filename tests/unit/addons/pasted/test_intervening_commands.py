@@ -76,9 +76,11 @@ ALL_LINES = [line.replace("\\n", "\n") for line in (*CHANGES, *FAULTS, *NOISE)]
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
-def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_fault(name: str) -> None:
+def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_fault(
+    name: str, pytestconfig: pytest.Config
+) -> None:
     """A change or fault must lower the rank or be mentioned by line number. Noise must not change the output."""
-    outputs, rng = CLUSTERS[name], random.Random(name)
+    outputs, rng = CLUSTERS[name], random.Random(pytestconfig.getoption("ovn_seed") or name)
     baseline_rank, baseline_output = rank_status("".join(outputs))
     failures = []
     for number, line in rng.sample([*enumerate(ALL_LINES)], len(ALL_LINES) if name == "some" else 40):
@@ -99,9 +101,9 @@ def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_f
 
 
 @pytest.mark.parametrize("name", ["some", "damaged", "not ready"])
-def test_inserted_line_never_improves_verdict(name: str) -> None:
+def test_inserted_line_never_improves_verdict(name: str, pytestconfig: pytest.Config) -> None:
     """The line may be inserted anywhere, even inside a status or a table."""
-    lines, rng = "".join(CLUSTERS[name]).splitlines(), random.Random(name)
+    lines, rng = "".join(CLUSTERS[name]).splitlines(), random.Random(pytestconfig.getoption("ovn_seed") or name)
     baseline_rank, _ = rank_status("\n".join(lines))
     for line in rng.sample(ALL_LINES, 40):
         index = rng.randint(0, len(lines))

@@ -1,0 +1,46 @@
+"""Follow the advice of ``status`` after an installer has reverted two replacements."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import DATABASES, Versions
+from harness.cluster.spec import ClusterSpec
+from tests.support.installer_rerun import assert_original_cluster, create_simulated_site, read_rows, rerun_installer
+from tests.support.known_failures import KnownFailure, stored_cases
+
+A, B, C, D, E = ClusterSpec(members=5).node_names()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("failure", stored_cases("reverted-replacements"))
+def test_advice_restores_replacements_if_old_node_rejoined_one_database(
+    failure: KnownFailure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A bootstraps new clusters. B joins A's cluster of sb, but the original cluster of nb."""
+    state = failure.state
+    versions = Versions(tuple(state["kubernetes"]), state["kube_ovn"], state["ovs"])
+    spec = ClusterSpec(members=3, spares=2, versions=versions, version_compatibility=state["version_compatibility"])
+    site = create_simulated_site(spec, state["schedule"], tmp_path, monkeypatch)
+    cluster, installed = site.cluster, site.cluster.view()
+    cluster.client().start(sparing=True)
+    site.apply("replace", A, "--with", D)
+    site.apply("replace", B, "--with", E)
+    members = [node.name for node in cluster.view().labelled()]
+    cluster.sleep(30)
+    rows = {database: read_rows(cluster, database, members) for database in DATABASES}
+    rerun_installer(cluster, installed)
+    cluster.sleep(900)
+    is_original = [cluster.status(db, B).status.cluster_id == installed.cluster_id(db) for db in DATABASES]
+    assert is_original == [True, False]
+
+    errors = []
+    try:
+        site.follow_status()
+    except AssertionError as error:
+        errors.append(str(error).strip().splitlines()[-1])
+        site.apply("remove", B)
+    assert_original_cluster(cluster, installed, [C, D, E], rows)
+    failure.raise_if_reproduced(errors)
