@@ -89,6 +89,8 @@ def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_f
         rank, output = rank_status(f"{before}{line}\n{''.join(outputs[index:])}")
         if number >= len(CHANGES) + len(FAULTS):
             is_acceptable = re.sub(r"line \d+", "", output) == re.sub(r"line \d+", "", baseline_output)
+        elif index == 0 and re.search(r"\|(raft\|INFO|reconnect\|WARN)\|", line):
+            is_acceptable = True  # The statuses that follow supersede a log of past connections and members.
         else:
             first = before.count("\n") + 1
             is_mentioned = any(re.search(rf"line {first + offset}\b", output) for offset in range(line.count("\n") + 1))
