@@ -155,6 +155,7 @@ class Comparison:
     real: tuple[int, str]
     built_in: tuple[int, str] | None
     """The value is None if the built-in tool declined the command."""
+    real_error: str = ""
 
     @property
     def outcome(self) -> str:
@@ -168,7 +169,8 @@ def compare(command: list[str], text: str) -> Comparison:
     output, unsupported = bytearray(), list[str]()
     shell = Shell(standard_programs(None, "here", str), ProcessFiles(FileTree()), {}, unsupported.append)
     code = run_to_completion(shell.run(script, Streams(output.extend, bytearray().extend, read_nothing)))
-    return Comparison(script, (real.returncode, real.stdout.decode()), None if unsupported else (code, output.decode()))
+    built_in = None if unsupported else (code, output.decode())
+    return Comparison(script, (real.returncode, real.stdout.decode()), built_in, real.stderr.decode(errors="replace"))
 
 
 def compare_generated(tool: str, seed: int) -> Comparison:

@@ -7,7 +7,8 @@ import shutil
 
 import pytest
 
-from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, compare, compare_generated
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
+from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, Comparison, compare, compare_generated
 from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")
@@ -58,6 +59,16 @@ def test_tool_declines_what_it_does_not_implement(command: str) -> None:
     assert comparison.outcome == DECLINED, comparison
 
 
+def describe_differences(comparisons: list[Comparison]) -> list[str]:
+    different = [comparison for comparison in comparisons if comparison.outcome == DIFFERENT]
+    return [f"real error {comparison.real_error!r}: {comparison}" for comparison in different]
+
+
+@pytest.mark.parametrize("failure", stored_cases("text-tools"))
+def test_stored_command_matches_or_is_declined(failure: KnownFailure) -> None:
+    failure.raise_if_reproduced(describe_differences([compare(failure.state["command"], failure.state["input"])]))
+
+
 @pytest.mark.slow
 @pytest.mark.sampled("text tools", 20)
 @pytest.mark.parametrize("first_seed", range(0, 20 * COMMANDS_PER_CASE, COMMANDS_PER_CASE))
@@ -65,5 +76,5 @@ def test_generated_commands_match_or_are_declined(first_seed: int, pytestconfig:
     first_seed = shift_number(first_seed, pytestconfig)
     for tool in TOOLS:
         comparisons = [compare_generated(tool, first_seed + offset) for offset in range(COMMANDS_PER_CASE)]
-        assert [comparison for comparison in comparisons if comparison.outcome == DIFFERENT] == []
+        assert find_unlisted("text-tools", describe_differences(comparisons)) == []
         assert sum(comparison.outcome == SAME for comparison in comparisons) > COMMANDS_PER_CASE / 3
