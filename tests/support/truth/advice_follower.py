@@ -339,6 +339,8 @@ class AdviceFollower:
             image = f"ovn-central=REPOSITORY:{upgrade[1]}"
             line = f"kubectl set image deployment/ovn-central -n {self.environment.lab.spec.namespace} {image}"
             return self.run_commands_once([f"{line}  # until all pods are replaced"], advice, depth)
+        if former := re.search(r"the node that had the address (\S+)", option):
+            option = option.replace("<NODE>", self.environment.original_names.get(former[1], "<NODE>"))
         lines = [command.strip(" .)") for command in re.findall(r"kubectl [^;()]*", option)]
         if lines:
             return self.run_commands_once(lines, advice, depth)

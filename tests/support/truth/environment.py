@@ -162,6 +162,8 @@ class CliEnvironment:
         """The machines that are off, but can be powered on."""
         self.removable_members: set[str] = set()
         """The members that the advice may remove, because their disk is lost or their removal had started."""
+        self.original_names = {machine.address: machine.name for machine in self.lab.machines}
+        """The name of the machine that had each address at the start."""
         lab = self.lab
         clock = SimpleNamespace(
             sleep=lab.sleep, monotonic=lab.now, time_ns=lambda: round((START_TIME + lab.kube.now()) * 1e9)
