@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Fact
 from harness.cluster.database_copy import candidate_nodes
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import COMPARES_FILES, Advice
@@ -18,7 +18,8 @@ NO_SAFE_ACTION = "no safe action is known"
 def describe_impasse(view: ClusterView) -> str:
     """Return the advice for a state without a known fix. It names every node that may have a copy of the data."""
     holders = join_names(node.name for node in candidate_nodes(view)) or "any node"
-    return f"{NO_SAFE_ACTION}: do not change or delete the database files on {holders}"
+    hint = "" if view.knows(Fact.READY_SINCE) else " from this input (ovnswap collect gathers more)"
+    return f"{NO_SAFE_ACTION}{hint}: do not change or delete the database files on {holders}"
 
 
 @dataclass(frozen=True)

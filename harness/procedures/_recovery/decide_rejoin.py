@@ -46,7 +46,7 @@ def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Re
     selections = keep_clusters(facts, joins.set_aside)
     if discarded and target is not None and (listed == hosts or not can_finish):
         return Rejoin(selections, target, joins)
-    if first is not None and can_finish and _has_remaining_work(view, joins):
+    if first is not None and can_finish and _has_remaining_work(facts, joins):
         return Reconcile(selections, target or first, first, joins)
     _require_statuses(facts, joins.nodes)
     return _decide_cleanup(facts)
@@ -175,13 +175,16 @@ def _find_foreign_servers(
     }
 
 
-def _has_remaining_work(view: ClusterView, joins: Joins) -> bool:
+def _has_remaining_work(facts: RecoveryFacts, joins: Joins) -> bool:
     """Check whether a node must join, a file must be set aside, or a label or an address list is outdated."""
+    view = facts.view
     if joins.nodes or joins.outside or lookup.read_node_ips(view) != joins.hosts:
         return True
     if any(node.address not in joins.hosts for node in view.labelled()):
         return True
-    view = omit_deferrable(view)
+    # A recovery never defers the update of a DaemonSet, so its rerun must still remove the addresses of lost nodes.
+    if all(is_host_ready(view, host) for host in facts.gone_hosts):
+        view = omit_deferrable(view)
     environments = [workload.env for workload in lookup.find_clients(view)]
     environments += [pod.env for pod in find_restartable_pods(view)]
     return any(split_list(env["OVN_DB_IPS"]) != joins.hosts for env in environments if "OVN_DB_IPS" in env)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._rollout_state import RolloutState
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Standing
 from harness.procedures.plan import StepForecast, forecast_steps
@@ -40,9 +41,12 @@ def _count_running(view: ClusterView, database: Database) -> Standing:
 
 def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Database]:
     """Return the databases that have enough running members for quorum, and may lose it during ``steps``."""
-    current = Forecast.from_view(view)
-    for database in DATABASES:
-        current = current.with_standing(database, _count_running(view, database))
+    current = Forecast(
+        _count_running(view, Database.NB), _count_running(view, Database.SB), RolloutState.from_view(view)
+    )
+    if undone := [step for step in steps if _undoes_rollout(view, step)]:
+        steps = [step for step in steps if step not in undone]
+        current = update_rollout(current, CENTRAL, outdated=frozenset())
     rollout = current.rollout
     if ResumeRollout(CENTRAL) in steps:
         current = update_rollout(current, CENTRAL, paused=False)
@@ -52,14 +56,20 @@ def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Da
     steps = [step for step in steps if not isinstance(step, ResumeRollout)]
     replaces_all = any(map(starts_rollout, steps))
     # Kubernetes deletes the unready pods together, and replaces a Ready pod only after the others have become Ready.
-    without_unready = restored = current
-    for pod in view.pods_of(CENTRAL):
-        if pod.active and pod.address and not pod.ready and (replaces_all or pod.address in outdated):
-            without_unready = without_unready.with_host_down(pod.address)
+    without_unready = _stop_unready_pods(view, current, health.all_member_hosts(view) if replaces_all else outdated)
+    restored = current
     for host in _find_awaited_members(view, steps) if replaces_all or can_continue else ():
         restored = restored.with_host_up(host)
     rows = forecast_steps([*steps, RolloutStatus("Deployment", CENTRAL)] if outdated else steps, restored)
     return [database for database in DATABASES if _loses_quorum(database, current, without_unready, rows)]
+
+
+def _undoes_rollout(view: ClusterView, step: Step) -> bool:
+    """Check whether ``step`` restores the value that the pod of every running member has, so that none restarts."""
+    if not isinstance(step, SetEnv) or step.workload != CENTRAL:
+        return False
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.address and not health.is_down(view, pod.address)]
+    return bool(pods) and all(pod.env.get(step.variable) == step.value for pod in pods)
 
 
 def _loses_quorum(
@@ -67,6 +77,13 @@ def _loses_quorum(
 ) -> bool:
     margins = [without_unready.standing(database).margin, *(row.during[database.value] for row in rows)]
     return min(margins) < 0 <= current.standing(database).margin
+
+
+def _stop_unready_pods(view: ClusterView, forecast: Forecast, hosts: frozenset[str]) -> Forecast:
+    for pod in view.pods_of(CENTRAL):
+        if pod.active and not pod.ready and pod.address in hosts:
+            forecast = forecast.with_host_down(pod.address)
+    return forecast
 
 
 def _find_awaited_members(view: ClusterView, steps: Sequence[Step]) -> list[str]:

@@ -19,8 +19,6 @@ from tests.support.truth.situations import situation
 from tests.support.truth.table import Table, result, results
 
 DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 60, 10_000, 250
-MIN_SHARE = 0.85
-"""The minimum share of visible problems that must be reported, and of inputs that must be accepted."""
 
 
 def seed_ranges() -> list[range]:
@@ -36,10 +34,8 @@ def test_findings_and_plans_for_pasted_output_match_true_state(numbers: range, p
     for summary in results(shift_by_seed(numbers, pytestconfig), 1):
         table.add(summary)
     report = "\n".join([*table.lines(), *table.mistakes])
-    assert not table.count("allowed wrongly", "error"), report
-    reported, missed, unread = table.count("reported"), table.count("missed"), table.count("rejected")
-    assert reported >= MIN_SHARE * (reported + missed), report
-    assert unread <= (1 - MIN_SHARE) * table.count(), report
+    assert not table.count("allowed wrongly", "error", "missed", "rejected"), report
+    assert table.count("reported"), report
 
 
 def test_diagnosis_evaluation_counts_more_misses_if_one_detector_is_removed(monkeypatch: pytest.MonkeyPatch) -> None:

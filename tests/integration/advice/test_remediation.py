@@ -21,13 +21,18 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import PlanOperator, measure_damage
 from tests.support.truth.remediation import RemediationOperator
+from tests.support.truth.seeds import shift_number
 from tests.support.truth.situations import situation
 
 
 @pytest.mark.sampled("mending", 16)
 @pytest.mark.parametrize("number", range(1, 17))
 @pytest.mark.parametrize("kind", CONDITIONS)
-def test_remediations_fix_each_injected_condition(kind: str, number: int) -> None:
+def test_remediations_fix_each_injected_condition(kind: str, number: int, pytestconfig: pytest.Config) -> None:
+    assert_remediations_fix(kind, shift_number(number, pytestconfig))
+
+
+def assert_remediations_fix(kind: str, number: int) -> None:
     current = situation(number, kind)
     operator = RemediationOperator(current.lab)
     loses_writes = any(problem.loses_writes for problem in current.wrong)
@@ -42,7 +47,7 @@ def test_remediations_fix_each_injected_condition(kind: str, number: int) -> Non
 @pytest.mark.slow
 def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> None:
     """The release needs a restart of kube-ovn-controller, and one of its pods is on the node that is replaced."""
-    test_remediations_fix_each_injected_condition("dead node", 15)
+    assert_remediations_fix("dead node", 15)
 
 
 @pytest.mark.parametrize(

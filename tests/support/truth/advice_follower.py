@@ -291,6 +291,8 @@ class AdviceFollower:
 
         ``refused_command`` is the command whose refusal contained the advice, if any.
         """
+        if "ovnswap collect gathers more" in advice.text:
+            self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
         if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
             return self.compare_files(advice.commands, depth)
         if (choice := DATA_CHOICE.search(advice.text)) and self.is_running_cluster_empty(choice["node"]):

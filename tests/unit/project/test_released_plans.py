@@ -86,6 +86,11 @@ def test_rehearse_passes_stored_plan(saved: Callable[[str, str], Path], failure:
     failure.raise_if_reproduced(find_rehearsal_failures(saved(failure.state["release"], failure.state["plan"])))
 
 
+@pytest.mark.slow
+def test_rerun_of_killed_recovery_updates_ovs_ovn(saved: Callable[[str, str], Path]) -> None:
+    assert find_rehearsal_failures(saved("56302ce", "recover")) == []
+
+
 @pytest.mark.parametrize("lab", [f"--begin node-loss@{THIRD}", f"--begin node-loss@{OLD_NODE}", "--members 5"])
 def test_apply_rejects_saved_plan_as_stale_if_cluster_has_changed(saved: Callable[[str, str], Path], lab: str) -> None:
     path = saved("49d622e", "remove")

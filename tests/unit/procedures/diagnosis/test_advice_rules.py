@@ -14,12 +14,13 @@ from tests.support.messages import mentions
 @pytest.mark.parametrize(
     ("description", "restarts_pods", "announces_stall"),
     [
-        ("3, node-ips abcd", True, False),
-        ("3, node-ips abcd, crashing c", False, False),
-        ("3, node-ips abcd, ghost nb c", False, False),
-        ("3, node-ips abcd, unready b, unready c", False, False),
+        ("3, node-ips abcd, rolled abc", True, False),
+        ("3, node-ips abcd, rolled abc, crashing c", False, False),
+        ("3, node-ips abcd, rolled abc, ghost nb c", False, False),
+        ("3, node-ips abcd, rolled abc, unready b, unready c", False, False),
         ("3, node-ips ab, crashing c", True, False),
-        ("2, node-ips abc", True, True),
+        ("3, node-ips abcd, dead c", True, False),
+        ("2, node-ips abc, rolled ab", True, True),
     ],
 )
 def test_reconciliation_restarts_pods_only_if_forecast_allows_it(description, restarts_pods, announces_stall):

@@ -83,7 +83,7 @@ def test_spare_named_spare1_is_not_mistaken_for_placeholder_in_advice() -> None:
 @pytest.mark.parametrize(("members", "is_announced"), [(2, True), (3, False)])
 def test_advice_to_change_node_ips_announces_stall_only_in_small_cluster(members: int, is_announced: bool) -> None:
     cluster = healthy(members)
-    cluster.set_env("ovn-central", "NODE_IPS", ",".join([*cluster.view().node_ips, "172.18.0.99"]))
+    cluster.rollout_halfway((*cluster.view().node_ips, "172.18.0.99"), names_of(members))
     finding = diagnose(cluster.view())[0]
     assert any("NODE_IPS=" in command for command in finding.commands)
     assert ("writes stop" in finding.todo) is is_announced
