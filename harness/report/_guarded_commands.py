@@ -216,7 +216,11 @@ def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterat
     if step.newcomer:  # The old node still votes, although NODE_IPS no longer lists it.
         voters = health.live_hosts(view, Database.NB) - {step.newcomer, step.leaver}
         nodes += [pod.node for pod in serving if pod.node is not None and pod.address in voters]
-    nodes = [*dict.fromkeys(filter(None, [*nodes, step.last]))]
+    # If the old node was kicked before its pod is replaced, that pod never becomes Ready again.
+    is_kicked = step.last == view.name_at(step.leaver) and all(pod.node != step.last for pod in serving)
+    if step.last and not is_kicked:
+        nodes.append(step.last)
+    nodes = [*dict.fromkeys(nodes)]
     # The step's own node may be a member that is down.
     has_others = step.newcomer in health.all_member_hosts(view) or bool(step.leaver and not step.last)
     has_others = has_others or any(pod.node not in nodes for pod in serving)

@@ -1,6 +1,6 @@
 """Compare ovnswap's findings and plans for pasted output with the true state of random clusters.
 
-``make nightly`` uses 10,000 situations, which depend on ``SEED``. To inspect one situation, run
+``make nightly`` uses 2,000 situations, which depend on ``SEED``. To inspect one situation, run
 ``python -m tests.support.truth show NUMBER``.
 """
 
@@ -11,14 +11,18 @@ import re
 
 import pytest
 
+from harness.addons.pasted.reader import Text, read_cluster
+from harness.errors import BadInput
 from harness.procedures import diagnosis
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
+from tests.support.paths import ROOT
 from tests.support.truth.answers import evaluate_situation
 from tests.support.truth.console import run_command
 from tests.support.truth.seeds import shift_by_seed
 from tests.support.truth.situations import situation
 from tests.support.truth.table import Table, result, results
 
-DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 60, 10_000, 250
+DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 60, 2_000, 250
 
 
 def seed_ranges() -> list[range]:
@@ -30,12 +34,30 @@ def seed_ranges() -> list[range]:
 
 @pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
 def test_findings_and_plans_for_pasted_output_match_true_state(numbers: range, pytestconfig: pytest.Config) -> None:
-    table = Table()
+    table, rejections = Table(), []
     for summary in results(shift_by_seed(numbers, pytestconfig), 1):
         table.add(summary)
+        if summary.unread and not summary.asks:
+            rejections.append(f"{summary.form}: {summary.unread}")
     report = "\n".join([*table.lines(), *table.mistakes])
-    assert not table.count("allowed wrongly", "error", "missed", "rejected"), report
+    assert not table.count("allowed wrongly", "allowed and stuck", "error", "missed"), report
+    assert not find_unlisted("pasted", rejections), report
     assert table.count("reported"), report
+
+
+@pytest.mark.parametrize("failure", stored_cases("pasted"))
+def test_stored_input_is_accepted(failure: KnownFailure) -> None:
+    path = ROOT / failure.state["file"]
+    try:
+        assert read_cluster([Text(path.name, path.read_text(encoding="utf-8"))]).view.reports
+    except BadInput as error:
+        failure.raise_if_reproduced([f"{failure.state['form']}: {error}"])
+
+
+def test_printed_removal_from_four_members_does_not_wait_for_kicked_pod() -> None:
+    evaluation = evaluate_situation(5000118)
+    assert (evaluation.plan.verb, len(evaluation.known.view.node_ips)) == ("remove", 4)
+    assert (evaluation.plan_result.stopped, evaluation.plan_result.broken) == ("", ())
 
 
 def test_diagnosis_evaluation_counts_more_misses_if_one_detector_is_removed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -24,6 +24,7 @@ from tests.support.conformance.catalogue.workspace import temporary_backend
 from tests.support.conformance.interpreter import run_script
 from tests.support.conformance.ovs_installations import HOST, Installation, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, RealRaftBackend, SeededChoices, SyntheticNames
+from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 SCHEMA = Schema(SCHEMA_TEXT, "T")
@@ -419,11 +420,13 @@ def normalize(contents: DatabaseContents) -> Any:
 
 
 @pytest.mark.skipif(not NORTHBOUND.exists(), reason="no schema of OVN_Northbound: apt-get install ovn-central")
-def test_simulator_snapshot_matches_real_snapshot(real: RealRaftBackend, installation: Installation) -> None:
+def test_simulator_snapshot_matches_real_snapshot(
+    real: RealRaftBackend, installation: Installation, pytestconfig: pytest.Config
+) -> None:
     (real.directory / "schema").write_text(NORTHBOUND.read_text(encoding="utf-8"), encoding="utf-8")
     real.create(1)
     assert wait_until_formed(real, 1)
-    make_random_changes(real, seed=5, count=150)
+    make_random_changes(real, seed=shift_number(5, pytestconfig), count=150)
     real.kill(1)
     before = real.file(1).read_bytes()
     fakes = SimulatedServers(installation.version, {1: read(before)})

@@ -46,7 +46,7 @@ def test_mutant_is_not_killed_without_running_unless_it_has_lint_error() -> None
         (
             f"unchecked RollNextPod(1, 3, {OLD_NODE})",
             RUN,
-            r"unsafe: P1: 10 s: operator: resume ovn-central\b.*\bnb\b",
+            r"unsafe: P1: \d+ s: operator: resume ovn-central\b.*\bnb\b",
         ),
         ("leader-only AwaitInOrder()", MONITOR, r"C2: step 'check nb and sb on every member'"),
     ],

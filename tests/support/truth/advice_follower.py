@@ -330,6 +330,8 @@ class AdviceFollower:
                 return False
         if NO_COPY_ADVICE.search(option):
             raise Stuck("no-copy", option)
+        if "if a former member still has database files" in option:
+            option = option.replace("--copy NODE", f"--copy {self.find_former_member()}")
         if match := OVNSWAP_COMMAND.search(option):
             return self.run_ovnswap(parse_command(option[match.start() :]), depth)
         flags = re.findall(r"--(?:reconcile|accept-stall|from-kubernetes)\b|--(?:copy|gone) [\w.-]*\w", option)
@@ -360,6 +362,12 @@ class AdviceFollower:
             self.note(f"$ (on {match[2]}) {match[1]}")
             return True
         return False
+
+    def find_former_member(self) -> str:
+        """Return a running machine that the operator has removed without clearing its files, or else "NODE"."""
+        removed = self.environment.removable_members.difference(self.environment.members())
+        machines = (machine for machine in self.environment.lab.machines if machine.powered and machine.disks)
+        return next((machine.name for machine in machines if machine.name in removed), "NODE")
 
     def find_powered_off(self, text: str) -> list[str]:
         """Return the machines named in ``text`` that are off and can be powered on."""

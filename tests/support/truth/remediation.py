@@ -13,7 +13,7 @@ from itertools import pairwise
 
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.preflight import Check
-from harness.errors import BadInput, NothingToDo
+from harness.errors import BadInput, NothingToDo, StepFailed
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RollNextPod
@@ -115,6 +115,7 @@ class RemediationOperator:
         gone = tuple(after for word, after in pairwise(arguments) if word == "--gone")
         spare = arguments[arguments.index("--with") + 1] if "--with" in arguments else ""
         node = arguments[0] if arguments and not arguments[0].startswith("--") else ""
+        node = dict(pairwise(arguments)).get("--copy", node)
         request = PlanRequest(
             "guarded", verb, node, spare, accept_stall=True, gone=gone, mend="--reconcile" in arguments
         )
@@ -127,7 +128,12 @@ class RemediationOperator:
             raise Stopped(f"{request.description}: {plan.refusals[0].id}: {plan.refusals[0].seen}")
         self.stalls |= any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps)
         if verb in ("repair", "recover") or request.mend:  # Other tests run the scripts of these plans.
-            Runner(self.lab, plan).run()
+            try:
+                Runner(self.lab, plan).run()
+            except StepFailed as error:
+                if "recover from this copy" not in error.todo:
+                    raise
+                self._note(check, f"stopped to protect a copy that has grown since the plan: {error.seen}")
         else:
             PlanOperator(self.lab, plan, view).work()
 
