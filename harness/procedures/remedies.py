@@ -304,11 +304,30 @@ class RemedyFinder:
         commands, stall = node_lists.advise_reconciliation(self._view, check.hosts, begun=self._has_unfinished_run)
         if not commands:
             return None
+        if remedy := self._compare_files_before_unlabeling():
+            return remedy
         if any("NODE_IPS" in line for line in commands):
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
         return Remedy(f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}", commands)
+
+    def _compare_files_before_unlabeling(self) -> Remedy | None:
+        """Return the fix that reads the files of a former member before it loses its label, or None if there is none.
+
+        The members may have bootstrapped on empty disks. Without the label, nothing would point to the only copy.
+        """
+        for name in node_lists.find_labeled_former_members(self._view):
+            files = self._read_files(name)
+            if self._has_unfinished_run or (files is not None and all(map(files.is_known, DATABASES))):
+                continue
+            for stall, reconcile in _OPTION_VARIANTS:
+                request = PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name, accept_stall=stall, mend=reconcile)
+                if self.is_allowed(request):
+                    before = f"add {name} again, because it may have rows that the members lack: "
+                    after = "; or, if you removed it on purpose, remove its label and check the status again"
+                    return Remedy(FileComparison(name, request.quoted_arguments, before, after).format())
+        return None
 
     def _restore_nodes_or_run_plan(self, check: Check, tried: set[PlanRequest]) -> Remedy:
         """Suggest starting the nodes or restoring their addresses if that applies, and a plan as the alternative."""

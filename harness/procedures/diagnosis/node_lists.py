@@ -138,6 +138,13 @@ def members_at_risk_of_duplication(view: ClusterView) -> list[str]:
     return []
 
 
+def find_labeled_former_members(view: ClusterView) -> list[str]:
+    """Return the Ready nodes that a client still lists, and whose label the :func:`reconcile_steps` would remove."""
+    listed = {host for workload in view.workloads for host in split_list(workload.env.get("OVN_DB_IPS", ""))}
+    unlabeled = {step.node for step, _ in reconcile_steps(view) if isinstance(step, Unlabel)}
+    return [node.name for node in view.nodes if node.ready and node.name in unlabeled and node.address in listed]
+
+
 def find_stalled_pods(view: ClusterView) -> list[Pod]:
     """Return the pods that cannot start with their outdated NODE_IPS, and that the rollout will never replace.
 

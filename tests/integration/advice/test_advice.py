@@ -218,7 +218,7 @@ def test_advice_starts_no_rollout_while_database_with_stale_member_elects_leader
 
 
 @pytest.mark.parametrize(
-    ("faults", "finding_id"), [("no-majority:2 node-ips:3", "LAST-COPY"), ("left-files:3", "FILES")]
+    ("faults", "finding_id"), [("no-majority:2 node-ips:3 unlabelled:3", "LAST-COPY"), ("left-files:3", "FILES")]
 )
 def test_advice_compares_files_of_non_member_before_it_moves_them(faults: str, finding_id: str) -> None:
     """The files are the only copy if the two members have bootstrapped empty databases, and are otherwise outdated."""

@@ -239,6 +239,7 @@ class AdviceFollower:
         previous, self.text, self.is_live = self.text, self.environment.folder / "cluster.txt", False
         collected = self.environment.capture_output() + self.environment.capture_directories()
         self.text.write_text(collected + self.capture(script.removesuffix(" >>cluster.txt")))
+        self.read("status")  # Add any statuses that it asks for, which a cluster file would already have.
         findings = json.loads(self.read("status", "-o", "json").out)["findings"]
         finding = next(item for item in findings if item["id"] in ("LAST-COPY", "FILES"))
         self.note(f"status with the node's files: {finding['id']}: {finding['seen']}")

@@ -105,7 +105,7 @@ def evaluate_findings(evaluation: Evaluation) -> None:
         if any(_is_about(text, problem) for text in texts):
             evaluation.reported.append(problem)
         elif is_visible(problem, evaluation.pasted.shows) and not (
-            asks_others and problem.shown_by == evidence_sets("follower")
+            asks_others and problem.shown_by in (evidence_sets("follower"), evidence_sets("leader"))
         ):
             evaluation.missed.append(problem)
     evaluation.false = [check for check in evaluation.findings if not is_justified(check, current.wrong, evaluation)]
