@@ -137,12 +137,13 @@ def _explain_lost_data(
     view: ClusterView, missing: Sequence[Database], ready: Sequence[Node], inspect_files: FileInspector
 ) -> BadInput:
     """Return the error for databases of which no ``ready`` node has a readable copy, so that a backup is needed."""
-    if not ready and (orphans := [host for host in lookup.read_node_ips(view) if view.node_at(host) is None]):
+    if not candidate_nodes(view):  # NODE_IPS is not empty, but no node has one of its addresses.
+        address = lookup.read_node_ips(view)[0]
         label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
         return BadInput(
             f"no node was searched for the files of {_join_with_and(missing)}",
-            why="no Ready node has the label, and a member may have a new address",
-            todo=f"label the node that had the address {orphans[0]} or replaces it, then rerun this command: {label}",
+            why="no node has the label, and a member may have a new address",
+            todo=f"label the node that had the address {address} or replaces it, then rerun this command: {label}",
         )
     from_backup = _advise_restoring_backup(view, missing, [node for node in ready if node in view.labelled()])
     from_former_member = "if a former member still has database files: ovnswap plan recover --copy NODE"

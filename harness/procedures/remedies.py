@@ -336,7 +336,7 @@ class RemedyFinder:
         down = [node.name for node in self._find_nodes(check) if not node.ready]
         if not down:
             if address_advice:
-                return remedy.as_alternative_to(address_advice, "if that is not possible")
+                return remedy.as_alternative_to(address_advice, "otherwise")
             return self._offer_old_address(check, remedy) if check.id == "address-changed" else remedy
         if remedy.kind is Advice.START_NODES_OR_ELSE:
             return remedy
@@ -396,7 +396,8 @@ class RemedyFinder:
         new = [node.name for node in view.labelled() if node.address not in view.node_ips]
         if not (old and new) or all(view.leader(database) is not None for database in DATABASES):
             return ""
-        return f"restore the previous address{'es' * (len(new) > 1)} of {join_names(new)} ({', '.join(old)})"
+        advice = f"restore the previous address{'es' * (len(new) > 1)} of {join_names(new)} ({', '.join(old)})"
+        return f"{advice}, unless NODE_IPS is wrong"
 
     def _offer_old_address(self, check: Check, remedy: Remedy) -> Remedy:
         """Return ``remedy`` as the alternative to restoring the old address in the address-changed finding ``check``.
@@ -491,6 +492,9 @@ class RemedyFinder:
             )
         for stall, reconcile in _OPTION_VARIANTS:
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, mend=reconcile)
+        for node in self._view.labelled():  # An incomplete change may have prepared a node that has not joined yet.
+            if node.ready and node.address in set(self._view.node_ips) - health.all_member_hosts(self._view):
+                yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REPLACE, name, node.name, mend=True)
 
     def _list_recovery_candidates(self, gone: list[str]) -> Iterator[PlanRequest]:
         """Yield the recoveries if a database has no leader. ``gone`` lists the addresses that no node has."""
@@ -509,9 +513,12 @@ class RemedyFinder:
         old, new = _infer_departing_and_joining(view)
         if len(old) > 1 or len(new) > 1 or not (old or new):
             return None
-        # A Ready node that is still labeled and listed, and a member of one database, may have been kicked by mistake.
+        # A Ready member that is still listed may have been kicked from one database or unlabeled by mistake.
         in_use = {*view.node_ips} & health.all_member_hosts(view)
-        if any(node.name in old and node.ready and node.address in in_use for node in view.labelled()):
+        if any(
+            node.name in old and node.ready and node.address in in_use
+            for node in (view.labelled() if new else view.nodes)
+        ):
             return None
         node, spare, *_ = (*old, *new, "")
         request = PlanRequest(ProcedureName.GUARDED, "replace" if spare else "remove" if old else "add", node, spare)

@@ -1,4 +1,4 @@
-"""Read ``tests/known_failures.toml``, the only list of failures that a test may excuse.
+"""Read ``tests/known_failures.toml``, the only list of failures that a test may exempt.
 
 A search describes each failure with a signature: one line with the symptom and the facts that identify its cause. It
 asserts that :func:`find_unlisted` returns nothing. A second test replays the stored states from :func:`stored_cases`,

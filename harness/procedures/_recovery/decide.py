@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, health
 from harness.cluster.addresses import is_ip
 from harness.cluster.database_copy import candidate_nodes, copies_ahead, unread_files
 from harness.errors import BadInput, NothingToDo
@@ -39,7 +39,20 @@ def decide(facts: RecoveryFacts) -> Decision:
             return refusal
     if len(running) == len(DATABASES):
         return decide_with_leaders(facts, ahead)
+    running = [database for database in running if not _excludes_source(facts, database)]
     return _decide_without_leader(facts, running, ahead)
+
+
+def _excludes_source(facts: RecoveryFacts, database: Database) -> bool:
+    """Check whether the node that ``--copy`` names was removed from ``database``, which must then be rebuilt too.
+
+    That node starts first. It would crash-loop with its old file, and bootstrap a second cluster without one.
+    """
+    view, node = facts.view, facts.view.node(facts.choice.node)
+    if node is None or facts.choice.file or node.address in health.member_hosts(view, database):
+        return False
+    copies = [copy for copy in facts.find_copies_in_use(database) if copy.node == node.name]
+    return any(copy.cluster_id == view.cluster_id(database) for copy in copies)
 
 
 def _find_copies_ahead(facts: RecoveryFacts) -> CopiesAhead:

@@ -38,19 +38,31 @@ def decide_restart(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> Restart 
     """Decide to restart ovn-central with the membership recorded in the copies, including members that are down.
 
     Refuse unless a restart can help, which is the case in three situations. An interrupted recovery may have left
-    ovn-central stopped. A kicked server may prevent an election. Or both databases have no leader, and NODE_IPS or the
-    labels keep a member from running.
+    ovn-central stopped. A kicked server may prevent an election. Or both databases have no leader, and NODE_IPS, the
+    labels or the kubelet's back-off keep a member from running.
     """
     view = facts.view
     node = lookup.find_node(view, losses[0].best.node)
     kicked = _find_kicked_servers(view, losses, facts.copies)
     hosts = _order_hosts(view, node, losses, kicked)
-    if is_stopped(view) or kicked or (len(losses) == len(DATABASES) and _is_member_excluded(view, hosts)):
+    needs_restart = _is_member_excluded(view, hosts) or _are_restarts_out_of_phase(view, losses)
+    if is_stopped(view) or kicked or (len(losses) == len(DATABASES) and needs_restart):
         return Restart(keep_clusters(facts, kicked), losses, node, hosts, kicked)
     why = "no recovery is needed: they will elect a leader once they are running and can reach each other"
     todo = "run ovnswap status to see why they cannot"
     checks = tuple(Check("MAJORITY", REFUSED, describe_quorum(loss), why, todo) for loss in losses)
     return Refuse(keep_clusters(facts), node, checks)
+
+
+def _are_restarts_out_of_phase(view: ClusterView, losses: list[DatabaseLoss]) -> bool:
+    """Check whether all members have their data, and some run while the others are in back-off.
+
+    Without quorum, the liveness probe can end each container before the next one starts. New pods start together.
+    """
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+    if any(loss.missing for loss in losses):
+        return False
+    return {pod.reason for pod in pods} == {"", "CrashLoopBackOff"}
 
 
 def _find_kicked_servers(

@@ -27,6 +27,9 @@ def plan_rebuild(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     checks = []
     if choice.database is not None:
         checks.append(_warn_about_chosen_file(choice, choice.database, "no other copy is discarded"))
+    elif cluster.sb_source is not None and cluster.sb_source.name == choice.node:
+        # The plan is named after the source of nb. This warning records the choice, so that a resumed run repeats it.
+        checks.append(_warn_about_chosen_file(choice, Database.SB, "the other copies of sb are set aside"))
     checks += check_rebuild(facts, cluster, inspected=[name for name in files if not is_uninspected(files, name)])
     checks += warn_about_damage(files, cluster.databases)
     return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), build_notes(view, cluster), checks)

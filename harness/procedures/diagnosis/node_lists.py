@@ -221,7 +221,9 @@ def _select_safe_steps(view: ClusterView, *, begun: bool) -> list[tuple[Step, fr
         steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv) or starts_rollout(step)]
     # Kubernetes counts a Ready pod without a member as available, and might delete a member that quorum needs.
     if _has_ready_pod_without_member(view) or not passes_forecast(view, [step for step, _ in steps]):
-        steps = [(step, hosts) for step, hosts in steps if _only_adds_pods(view, step)]
+        # Only members get a pod, because a new node's pod could not start without the other steps.
+        members = health.all_member_hosts(view) or frozenset(view.node_ips)
+        steps = [(step, hosts) for step, hosts in steps if _only_adds_pods(view, step) and hosts & members]
     return steps
 
 

@@ -14,8 +14,9 @@ from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
 from tests.support.known_failures import find_unlisted
 from tests.support.paths import ROOT
-from tests.support.truth.advice import run_state
+from tests.support.truth.advice import ALL_FAULTS, run_state
 from tests.support.truth.advice_follower import AdviceFollower
+from tests.support.truth.console import run_command
 from tests.support.truth.quorum_watch import STABLE_SECONDS
 from tests.support.truth.seeds import shift_by_seed
 
@@ -59,6 +60,21 @@ def test_status_offers_rollback_only_if_old_node_can_rejoin(fault: str, is_offer
     assert ("--rollback" in status) is is_offered
 
 
+def test_advice_replaces_lost_member_with_node_that_manual_change_has_prepared(monkeypatch: pytest.MonkeyPatch) -> None:
+    def start_replacement(environment, old, _rng) -> str:
+        lab, new = environment.lab, environment.spares()[0]
+        addresses = [lab.view().node(name).address for name in [*environment.members(), new] if name != old]
+        run_command(lab, "kubectl -n kube-system rollout pause deployment/ovn-central")
+        lab.label_node(old, lab.label[0], None)
+        lab.label_node(new, *lab.label)
+        lab.set_env("Deployment", "ovn-central", "NODE_IPS", ",".join(addresses))
+        return f"a manual replacement of {old} is paused"
+
+    monkeypatch.setitem(ALL_FAULTS, "manual", start_replacement)
+    outcome = run_state(1, "3+1@v1.16.2 manual:3=90 lost:2=90")
+    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
+
+
 def test_recovery_of_sb_does_not_wait_for_stale_member_of_nb() -> None:
     outcome = run_state(800177, "3+0@v1.13.15 damaged:2=sb-damaged,90 wiped:2=30")
     assert (outcome.kind, outcome.damage) == ("healthy", [])
@@ -73,7 +89,7 @@ def test_quorum_loss_is_damage_only_if_advice_does_not_announce_it(monkeypatch: 
     assert run_state(1, state).list_signatures()
 
 
-def test_recovery_does_not_excuse_later_quorum_loss(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_recovery_does_not_exempt_later_quorum_loss(monkeypatch: pytest.MonkeyPatch) -> None:
     follow_advice = AdviceFollower.run
 
     def follow_advice_then_delete_pods(operator: AdviceFollower) -> None:

@@ -46,3 +46,19 @@ def test_status_does_not_advise_starting_pods_while_recovery_has_stopped_them(mo
     change = unfinished_change(SimpleNamespace(files=lambda _: None), view)
     advice = build_status_report(view, None, change).change
     assert (advice.command, advice.first, advice.commands) == ("ovnswap resume", "", ())
+
+
+@pytest.mark.sampled("killed recovery from former member", 6)
+@pytest.mark.parametrize("step", range(4, 17))
+def test_killed_recovery_of_sb_from_former_member_keeps_chosen_copy(step: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The only member has nb, and has bootstrapped an empty sb. The former member cannot start with its nb file."""
+    follow_advice = AdviceFollower.run
+
+    def kill_recovery_then_follow_advice(operator: AdviceFollower) -> None:
+        assert operator.environment.run_until_killed(step, "apply", "recover", "--copy", "kube-ovn-control-plane2")
+        operator.outcome.announced_stalls.append((0.0, operator.environment.lab.now()))
+        follow_advice(operator)
+
+    monkeypatch.setattr(AdviceFollower, "run", kill_recovery_then_follow_advice)
+    outcome = run_state(2026123201177, "2+1@v1.13.15 half-page:2=replace,6,300 damaged:1=sb-damaged,300")
+    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])

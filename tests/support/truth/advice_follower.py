@@ -156,7 +156,7 @@ class RunOutcome:
     """The start and the end of each action for which ovnswap announced that writes would stop."""
 
     def find_inexcusable(self) -> list[str]:
-        """Return the failures that no known failure may excuse: lost rows or members, a false "safe" and a crash."""
+        """Return the failures that no known failure may exempt: lost rows or members, a false "safe" and a crash."""
         failures = [item for item in self.damage if not item.startswith(QUORUM_LOST)]
         return [*failures, self.kind] if self.kind in ("false-safe", "crash") else failures
 
@@ -180,7 +180,9 @@ class RunOutcome:
             f"{name} {'; '.join(item[:160] for item in entries[:4])}" for name, entries in more.items() if entries
         ]
         cause = " ".join(self.cause.split())
-        return " ".join([f"{self.number} [{self.state}] {self.kind} after {self.rounds}: {cause[:300]}", *details])
+        return " ".join(
+            [f"{self.number} [{self.state}] {self.kind} after {self.rounds}: {cause[:300]}", *details]
+        ).rstrip(": ")
 
 
 class AdviceFollower:

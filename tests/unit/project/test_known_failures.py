@@ -1,4 +1,4 @@
-"""The table of known failures must excuse only its own entries, and only while they still fail."""
+"""The table of known failures must exempt only its own entries, and only while they still fail."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def example_table(tmp_path, monkeypatch):
     monkeypatch.setattr(known_failures, "TABLE", path)
 
 
-def test_search_excuses_only_whole_signature_of_its_own_entries(example_table):
+def test_search_exempts_only_whole_signature_of_its_own_entries(example_table):
     assert find_unlisted("advice", ["loop: nb", "loop: nb and more", "crash"]) == ["loop: nb and more", "crash"]
     assert find_unlisted("other", ["loop: nb"]) == ["loop: nb"]
 

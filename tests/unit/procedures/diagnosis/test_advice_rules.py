@@ -34,6 +34,12 @@ def test_clients_are_updated_only_while_both_databases_have_leader(outage, expec
     assert any("OVN_DB_IPS=" in command for command in commands) is expected
 
 
+def test_partial_reconciliation_starts_no_pod_on_node_that_cannot_join():
+    view = build_cluster("3, paused, unlabelled c, labelled d, node-ips abd, dead b").view
+    (command,), _ = advise_reconciliation(view, ())
+    assert command.startswith("kubectl label node c ")
+
+
 def test_finding_without_remedy_names_copies_to_protect():
     cluster = build_cluster("3, node-deleted a, down sb c")
     todo = diagnose(cluster.view, {name: cluster.files(name) for name in "bc"})[0].todo
