@@ -174,6 +174,17 @@ def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str
     return old, new
 
 
+def _may_be_mistake(view: ClusterView, name: str, *, has_successor: bool) -> bool:
+    """Check whether a Ready, listed member only seems to be leaving, because of a single kick or a missing label."""
+    node = view.node(name)
+    if node is None or not node.ready or node.address not in view.node_ips:
+        return False
+    memberships = [node.address in health.member_hosts(view, database) for database in DATABASES]
+    if node in view.labelled():
+        return any(memberships)
+    return all(memberships) and not has_successor
+
+
 class RemedyFinder:
     """A search for the fix (remedy) of each failed check in one cluster view. It builds each candidate plan only once.
 
@@ -513,12 +524,7 @@ class RemedyFinder:
         old, new = _infer_departing_and_joining(view)
         if len(old) > 1 or len(new) > 1 or not (old or new):
             return None
-        # A Ready member that is still listed may have been kicked from one database or unlabeled by mistake.
-        in_use = {*view.node_ips} & health.all_member_hosts(view)
-        if any(
-            node.name in old and node.ready and node.address in in_use
-            for node in (view.labelled() if new else view.nodes)
-        ):
+        if old and _may_be_mistake(view, old[0], has_successor=bool(new)):
             return None
         node, spare, *_ = (*old, *new, "")
         request = PlanRequest(ProcedureName.GUARDED, "replace" if spare else "remove" if old else "add", node, spare)

@@ -243,7 +243,7 @@ def with_changed_addresses():
         (
             with_changed_addresses(),
             Check("LEADER", REFUSED, ""),
-            "172.18.0.5); if that is not possible, the database files on",
+            "172.18.0.5), unless NODE_IPS is wrong; otherwise, the database files on",
         ),
     ],
     ids=["no plan applies", "no plan applies to running pod", "better copies may return", "all addresses changed"],
