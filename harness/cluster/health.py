@@ -83,14 +83,23 @@ def member_hosts(view: ClusterView, database: Database) -> tuple[str, ...]:
     return tuple(sorted([host_of(entry.address) for entry in members(view, database)]))
 
 
+def _identify(status: MemberStatus) -> tuple[str, str]:
+    """Return a server's four-digit ID and its host. The ID alone is the same for one in 65536 pairs of servers."""
+    return status.server_id[:4], host_of(status.address)
+
+
+def _identify_entry(entry: ServerEntry) -> tuple[str, str]:
+    return entry.sid4, host_of(entry.address)
+
+
 def stale_members_at(view: ClusterView, database: Database, host: str) -> tuple[list[ServerEntry], list[ServerEntry]]:
     """Return the servers configured at ``host``, and the stale ones among them.
 
-    A configured server counts as stale if no responding server has its ID.
+    A configured server counts as stale if no responding server on that host has its ID.
     """
-    alive = {status.server_id[:4] for _, status in view.statuses(database)}
+    alive = {_identify(status) for _, status in view.statuses(database)}
     here = [entry for entry in members(view, database) if host_of(entry.address) == host]
-    return here, [entry for entry in here if entry.sid4 not in alive]
+    return here, [entry for entry in here if _identify_entry(entry) not in alive]
 
 
 def all_member_hosts(view: ClusterView) -> frozenset[str]:
@@ -100,10 +109,10 @@ def all_member_hosts(view: ClusterView) -> frozenset[str]:
 
 def live_hosts(view: ClusterView, database: Database) -> frozenset[str]:
     """Return the hosts of configured servers that respond, are cluster members and know a leader."""
-    configured = tuple([entry.sid4 for entry in members(view, database)])
+    configured = {_identify_entry(entry) for entry in members(view, database)}
     live: set[str] = set()
     for _, status in view.statuses(database):
-        if status.is_member and status.has_leader and status.server_id.startswith(configured):
+        if status.is_member and status.has_leader and _identify(status) in configured:
             live.add(host_of(status.address))
     return frozenset(live)
 
@@ -188,11 +197,11 @@ def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str
 
     Servers on the hosts in ``ignore`` are skipped. :func:`server_problems` performs this check for members.
     """
-    here = {entry.sid4 for entry in members(view, database)}
+    here = {_identify_entry(entry) for entry in members(view, database)}
     messages = []
     for node, status in view.statuses(database):
-        sid4 = status.server_id[:4]
-        if is_foreign(view, database, status) and sid4 not in here and host_of(status.address) not in ignore:
+        sid4, host = _identify(status)
+        if is_foreign(view, database, status) and (sid4, host) not in here and host not in ignore:
             text = f"{database} server {sid4} on {node} belongs to another cluster ({status.cluster_id})"
             messages.append(tag(with_symptom(text, "foreign server", node), ForeignServer(sid4)))
     return messages
@@ -355,8 +364,10 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
     stale = [s for s in survivors if s.is_member and s.entry_at(host)]
     if stale:
         return f"{database} server at {host_of(stale[0].address)} still lists a member at {host}"
-    answered = {s.server_id[:4] for s in survivors}
-    unresponsive = [e for e in leader.servers if e.sid4 not in answered and host_of(e.address) not in ignore]
+    answered = {_identify(s) for s in survivors}
+    unresponsive = [
+        e for e in leader.servers if _identify_entry(e) not in answered and host_of(e.address) not in ignore
+    ]
     if unresponsive:
         return f"{database} server {unresponsive[0].sid4} at {host_of(unresponsive[0].address)} does not respond"
     return None

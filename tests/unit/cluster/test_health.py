@@ -273,3 +273,30 @@ def test_view_selects_original_cluster_even_with_single_survivor() -> None:
     cluster = with_foreign_clusters(C).kill(B)
     assert cluster.view().cluster_id(Database.NB) == "32ca07fb-739b-4257-b510-12fa18e7cce8"
     assert len(health.members(cluster.view(), Database.NB)) == 3
+
+
+def test_foreign_server_with_short_id_of_member_is_not_live() -> None:
+    cluster = healthy(3)
+    leader = cluster.raft[Database.NB].servers[0]
+    view = cluster.tell(
+        Database.NB, C, cluster_id="other", server_id=leader.sid4 + server_id(Database.NB, 8)[4:]
+    ).view()
+    assert health.live_hosts(view, Database.NB) == {cluster.address(A), cluster.address(B)}
+    assert health.foreign_problems(view, Database.NB)
+
+
+def test_stale_member_with_short_id_of_live_member_is_stale() -> None:
+    cluster = healthy(3).ghost(Database.NB, C)
+    leader, *_, stale = cluster.raft[Database.NB].servers
+    stale.sid = leader.sid4 + stale.sid[4:]
+    _, found = health.stale_members_at(cluster.view(), Database.NB, cluster.address(C))
+    assert [entry.sid4 for entry in found] == [stale.sid4]
+
+
+def test_removal_is_unconfirmed_if_unresponsive_member_has_short_id_of_live_member() -> None:
+    cluster = healthy(3, 1)
+    b, c = cluster.raft[Database.NB].servers[1:]
+    c.sid = b.sid4 + c.sid[4:]
+    assert health.removed_everywhere(cluster.view(), Database.NB, cluster.address(D)) is None
+    problem = health.removed_everywhere(cluster.kill(C).view(), Database.NB, cluster.address(D))
+    assert problem == unresponsive(cluster.view(), cluster.address(C))
