@@ -10,6 +10,7 @@ import base64
 import hashlib
 import json
 import struct
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -73,6 +74,13 @@ class Socket:
         self._handler.connection.close()
 
 
+class _HttpServer(ThreadingHTTPServer):
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Print a traceback unless the client disconnected, as it does after an exit code or a timeout."""
+        if not isinstance(sys.exception(), ConnectionError):
+            super().handle_error(request, client_address)
+
+
 class ApiServer:
     """A fake API server on a loopback port.
 
@@ -109,7 +117,7 @@ class ApiServer:
 
             do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = _serve
 
-        self._http = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self._http = _HttpServer(("127.0.0.1", 0), Handler)
         self._http.daemon_threads = True
         self.url = f"http://127.0.0.1:{self._http.server_address[1]}"
         self._thread = threading.Thread(target=self._http.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
