@@ -867,11 +867,11 @@ class MakeRoom(Scale):
         return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
     def pending(self, view: ClusterView) -> str | None:
-        if not self.satisfied(view):
+        if (workload := view.workload(self.workload)) is None or not self.satisfied(view):
             return f"{self.workload} is not scaled yet"
-        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        pods = [pod for pod in view.pods_of(workload.app) if pod.active]
         if len(pods) != self.replicas:
-            return f"{CENTRAL} has {len(pods)} pod{'s' * (len(pods) != 1)} instead of {self.replicas}"
+            return f"{self.workload} has {len(pods)} pod{'s' * (len(pods) != 1)} instead of {self.replicas}"
         if unready := next((pod for pod in pods if not pod.ready), None):
             return f"pod {unready.name} is not Ready"
         return next(iter(health.all_problems(view, ignore=(self.leaver,))), None)

@@ -383,6 +383,11 @@ def rolled_too_early() -> Cluster:
     return cluster.put_pod("pending", template=",".join(addresses))
 
 
+def test_make_room_step_counts_pods_of_its_own_workload() -> None:
+    view = healthy(3, 1).view()
+    assert MakeRoom("ovs-ovn", 4, "172.18.0.5").pending(view) is None
+
+
 def test_make_room_step_scales_down_only_if_members_are_healthy_and_keep_quorum() -> None:
     step = MakeRoom("ovn-central", 3, "172.18.0.5")
     assert blocking_problem(step, rolled_too_early()) == ""
