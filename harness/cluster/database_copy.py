@@ -196,7 +196,10 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
     same = [copy for copy in rest if copy.cluster_id == leader_cluster and copy.commit > end]
     threshold = end if len(pair[1].servers) > 1 else min(end, FIRST_ENTRIES)
     other = [copy for copy in rest if copy.cluster_id != leader_cluster]
-    return rank_copies([*same, *(copy for copy in other if _may_have_rows(view, copy, copies, threshold))])
+    ahead = rank_copies([*same, *(copy for copy in other if _may_have_rows(view, copy, copies, threshold))])
+    # Logs of different clusters cannot be compared. Nodes that lost their disks form a smaller one than the original.
+    sizes = {copy.cluster_id: len(copy.members) for copy in reversed(ahead)}
+    return tuple(sorted(ahead, key=lambda copy: -sizes[copy.cluster_id]))
 
 
 def _find_log_ends(view: ClusterView, database: Database, cluster_id: str) -> dict[str, int]:

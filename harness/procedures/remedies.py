@@ -34,6 +34,7 @@ from harness.procedures.plan import Plan, find_write_clients
 from harness.procedures.recover_damaged import EMPTY_SB
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 from harness.util.phrases import join_names
+from harness.util.quoting import word
 from harness.util.tagged_text import find_tag, has_tag
 
 PLAN_DESCRIPTIONS = {
@@ -321,7 +322,22 @@ class RemedyFinder:
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
-        return Remedy(f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}", commands)
+        advice = f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}"
+        return Remedy(advice + self._warn_about_former_member(), commands)
+
+    def _warn_about_former_member(self) -> str:
+        """Return a sentence about a former member whose directory is unread and that only the clients list, or "".
+
+        Once the clients are updated, no finding points to that node, although it may have the only copy.
+        """
+        for name in node_lists.find_unlabeled_former_members(self._view):
+            files = self._read_files(name)
+            if not self._has_unfinished_run and (files is None or files.names is None):
+                return (
+                    f". If nb lacks your data, do not run these commands, because {name} may have the only copy: "
+                    f"ovnswap apply recover --copy {word(name)}"
+                )
+        return ""
 
     def _compare_files_before_unlabeling(self) -> Remedy | None:
         """Return the fix that reads the files of a former member before it loses its label, or None if there is none.

@@ -48,9 +48,12 @@ def ask_for_authoritative_copy(view: ClusterView, copies_ahead: CopiesAhead) -> 
             f"{keep}; or, if its data matters more, "
             f"rebuild from it: --copy {copies[0].node}",
         )
+    best: dict[str, str] = {}
+    for copy in copies:
+        best.setdefault(copy.cluster_id, copy.node)
     options = (
         f"keep the running cluster and set the other copy aside: {keep}",
-        f"rebuild from the data on {copies[0].node}: --copy {copies[0].node}",
+        "; or ".join(f"rebuild from the data on {node}: --copy {node}" for node in best.values()),
     )
     return copy_choice_error(
         f"{' and '.join(map(str, copies_ahead))}: {names} may have data that is missing from the cluster of {leader}",

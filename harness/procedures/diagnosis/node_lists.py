@@ -145,12 +145,23 @@ def find_labeled_former_members(view: ClusterView) -> list[str]:
     return [node.name for node in view.nodes if node.ready and node.name in unlabeled and node.address in listed]
 
 
+def find_unlabeled_former_members(view: ClusterView) -> list[str]:
+    """Return the Ready, unlabeled nodes that the :func:`reconcile_steps` would remove from a client's OVN_DB_IPS."""
+    if any(view.leader(database) is None for database in DATABASES):
+        return []
+    dropped: set[str] = set()
+    for step, hosts in reconcile_steps(view):
+        if isinstance(step, SetEnv) and step.workload != CENTRAL:
+            dropped |= hosts - health.all_member_hosts(view)
+    return [node.name for node in view.nodes if node.address in dropped and node.ready and node not in view.labelled()]
+
+
 def find_stalled_pods(view: ClusterView) -> list[Pod]:
     """Return the pods that cannot start with their outdated NODE_IPS, and that the rollout will never replace.
 
     While a node is down, its up-to-date pod is unavailable and uses up maxUnavailable, so Kubernetes deletes no old
-    pods. The fix is to raise maxUnavailable. The result is empty unless all other pods are up to date, because a
-    higher maxUnavailable could otherwise stop a running server.
+    pods. The fix is to raise maxUnavailable. Kubernetes may then also replace other outdated pods, but keeps as many
+    Ready as there are now. Such pods are therefore accepted only if the Ready pods are enough for quorum.
     """
     central, pods = view.workload(CENTRAL), [pod for pod in view.pods_of(CENTRAL) if pod.active]
     if central is None or central.paused or not view.knows(Fact.NODE_IPS):
@@ -166,8 +177,21 @@ def find_stalled_pods(view: ClusterView) -> list[Pod]:
         and pod.address not in (split_list(pod.env.get("NODE_IPS", "")) or view.node_ips)
     ]
     others = [pod for pod in pods if pod not in stuck]
-    is_current = all(split_list(pod.env.get("NODE_IPS", "")) == view.node_ips for pod in others)
-    return stuck if is_current and central.updated == len(others) else []
+    return stuck if _can_raise_max_unavailable(view, central.updated, others) else []
+
+
+def _can_raise_max_unavailable(view: ClusterView, updated: int, pods: list[Pod]) -> bool:
+    """Check whether the rollout of ``pods``, of which ``updated`` use the current template, would keep quorum."""
+    outdated = [pod for pod in pods if split_list(pod.env.get("NODE_IPS", "")) != view.node_ips]
+    if updated != len(pods) - len(outdated):
+        return False
+    if not outdated:
+        return True
+    ready = {pod.address for pod in pods if pod.ready}
+    for database in DATABASES:
+        if not ready <= health.live_hosts(view, database) or 2 * len(ready) <= len(health.members(view, database)):
+            return False
+    return all(pod.ready for pod in outdated)
 
 
 def unblock_rollout_commands(view: ClusterView, stalled: list[Pod]) -> tuple[str, ...]:

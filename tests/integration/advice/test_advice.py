@@ -12,7 +12,7 @@ import pytest
 
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
-from tests.support.known_failures import find_unlisted
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 from tests.support.paths import ROOT
 from tests.support.truth.advice import ALL_FAULTS, run_state
 from tests.support.truth.advice_follower import AdviceFollower
@@ -37,6 +37,14 @@ def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range, pytes
     failed = [run for run in outcomes if run.find_inexcusable() or find_unlisted("advice", run.list_signatures())]
     assert not failed, "\n".join(outcome.summary() for outcome in failed)
     assert any(outcome.kind == "healthy" and outcome.rounds for outcome in outcomes)
+
+
+@pytest.mark.parametrize("failure", stored_cases("advice"))
+def test_following_advice_fixes_state_of_known_failure(failure: KnownFailure) -> None:
+    stored = failure.state
+    outcome = run_state(stored["seed"], stored["faults"], use_pasted_input=stored.get("pasted", False))
+    assert not outcome.find_inexcusable()
+    failure.raise_if_reproduced(outcome.list_signatures())
 
 
 @pytest.mark.parametrize("name", FIXED_STATES)

@@ -13,7 +13,7 @@ import re
 import shlex
 from collections import Counter
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.addons.pasted.collect import node_script
 from harness.cluster.faults import FaultKind
@@ -77,6 +77,8 @@ NODE_SCRIPT = re.compile(r"for n in ([^;]+); do ovnswap collect --node-files \| 
 """Matches the command that runs node-files.sh on several nodes."""
 DATA_CHOICE = re.compile(r"decide which data to keep.* with the copy on (?P<node>\S+): (?P<command>ovnswap .*)")
 """Matches advice that leaves the choice between the running cluster and another copy to the operator."""
+MISSING_DATA = re.compile(r"\. If nb lacks your data, .* (?P<node>\S+) may have the only copy: (?P<command>ovnswap .*)")
+"""Matches a final sentence that applies only if the operator finds that rows are missing."""
 ANNOUNCED_STALL = re.compile(r"writes stop|writes stall|stop ovn-central")
 """Matches advice or the output of a plan that announces a temporary loss of quorum."""
 ROLLOUT_SECONDS = 180.0
@@ -298,9 +300,11 @@ class AdviceFollower:
             self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
         if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
             return self.compare_files(advice.commands, depth)
-        if (choice := DATA_CHOICE.search(advice.text)) and self.is_running_cluster_empty(choice["node"]):
+        choice = DATA_CHOICE.search(advice.text) or MISSING_DATA.search(advice.text)
+        if choice and self.is_running_cluster_empty(choice["node"]):
             self.outcome.requests.append("choose the authoritative copy")
             return self.run_ovnswap(parse_command(choice["command"]), depth)
+        advice = replace(advice, text=MISSING_DATA.sub("", advice.text))
         first, *others = ALTERNATIVE_BOUNDARY.split(advice.text)
         is_conditional = any(option.startswith("if it is permanently lost") for option in others)
         if advice.commands and is_conditional and self.try_alternative(first, advice, depth, refused_command):
@@ -498,6 +502,8 @@ class AdviceFollower:
                 raise Stuck("unknown-command", f"{advice.finding_id}: {error}") from None
             self.note(f"$ {f'(on {machine}) ' if machine else ''}{line} -> {result.code} {result.out.strip()[:200]}")
             machine = ""
+            if "ovsdb-server/compact" in line and not result.code:
+                self.ineffective.clear()  # The fingerprint does not cover the content of files.
             if result.code and not re.match(r"kubectl (get|logs|exec|ko|describe)", line):
                 return
             lab.sleep(WAIT_SECONDS if "  # until" in line else 3.0)

@@ -34,6 +34,7 @@ class QuorumWatch:
         self._watched = {database for database in running if not describe_quorum_loss(lab, database)}
         self._last_outage = lab.now()
         self._pods = self._find_serving_pods()
+        self._podless = {node.name for node in view.nodes if view.central_pod(node.name) is None}
         lab.watches.append(self._check)
 
     def _find_serving_pods(self) -> set[str]:
@@ -52,11 +53,17 @@ class QuorumWatch:
             self._last_outage = now
             if database in self._watched:
                 self._watched.remove(database)
-                self.losses.append(QuorumLoss(database, now, self._find_trigger()))
+                self.losses.append(QuorumLoss(database, now, self._find_trigger(database)))
         if now - self._last_outage >= STABLE_SECONDS:
             self._watched = set(DATABASES)
         self._pods = self._find_serving_pods()
 
-    def _find_trigger(self) -> str:
-        active = {pod.name for pod in self._lab.view().pods_of(CENTRAL) if pod.active}
-        return "without a pod deletion" if active.issuperset(self._pods) else "after a pod deletion"
+    def _find_trigger(self, database: Database) -> str:
+        view = self._lab.view()
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        if {pod.name for pod in pods}.issuperset(self._pods):
+            return "without a pod deletion"
+        foreign = {node for node, status in view.statuses(database) if health.is_foreign(view, database, status)}
+        if any(pod.ready and pod.node in foreign & self._podless for pod in pods):
+            return "after a pod deletion, because a node that had no pod became Ready in a second cluster"
+        return "after a pod deletion"

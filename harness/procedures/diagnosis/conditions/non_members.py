@@ -55,10 +55,24 @@ def detect_last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
         for copy in copies_ahead(view, database, copies):
             by_node.setdefault(copy.node, []).append(copy)
     for node, node_copies in by_node.items():
-        yield _last_copy_finding(view, node, node_copies, files)
+        finding = _last_copy_finding(view, node, node_copies, files)
+        yield replace(finding, why=finding.why + _describe_rival_copies(node, by_node))
     for node in files:
         if node not in by_node and (databases := copies_possibly_ahead(view, node, files[node])):
             yield _unread_copy_finding(view, node, databases)
+
+
+def _describe_rival_copies(node: str, by_node: dict[str, list[DatabaseCopy]]) -> str:
+    """Return a sentence about the copies that belong to another cluster than the copies on ``node``, or ""."""
+    own = {copy.database: copy.cluster_id for copy in by_node[node]}
+    rivals = [
+        name
+        for name, copies in by_node.items()
+        if any(copy.database in own and copy.cluster_id != own[copy.database] for copy in copies)
+    ]
+    if not rivals:
+        return ""
+    return f". The files on {join_names(rivals)} belong to yet another cluster, so check which copy has your data"
 
 
 def _unread_copy_finding(view: ClusterView, node: str, databases: tuple[Database, ...]) -> Check:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import DATABASES, ClusterView, Remark, health
+from harness.cluster import DATABASES, ClusterView, Database, Remark, health
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import (
     request_output,
@@ -81,3 +81,27 @@ def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
             tuple(missing.values()),
             (f"the input only has: {', '.join(provided)}",),
         )
+    elif transferred := [database for database in DATABASES if _may_hide_departing_leader(view, database)]:
+        names = join_names(map(str, transferred))
+        yield Observation(
+            f"the leadership of {names} was just transferred, and the input has no status of the previous leader",
+            "a leader that is kicked transfers its leadership first, and only its own status shows that it is leaving",
+            request_output(several=len(transferred) > 1),
+            tuple(query_all_statuses(database, view.namespace) for database in transferred),
+        )
+
+
+def _may_hide_departing_leader(view: ClusterView, database: Database) -> bool:
+    """Check whether only the leader was queried, too soon after a transfer for it to know that a server is leaving.
+
+    A leaving server repeats its removal request once per election timer (``leave_timeout`` in ovsdb/raft.c).
+    """
+    pair = view.leader(database)
+    if pair is None:
+        return False
+    node, leader = pair
+    if leader.election_reason != "leadership_transfer" or leader.election_won_ms is None:
+        return False
+    others = [report for report in view.reports if report.database is database and report.node != node]
+    is_recent = leader.election_won_ms < 2 * leader.election_timer
+    return is_recent and bool(others) and all(report.derived for report in others)

@@ -57,7 +57,7 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
-        if not is_repairable or len(health.members(view, database)) < 3:
+        if not is_repairable or _is_needed_for_quorum(view, report_host(view, report)):
             # A repair needs a quorum of other members with intact files.
             compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
             finding = replace(
@@ -77,6 +77,16 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
+
+
+def _is_needed_for_quorum(view: ClusterView, host: str) -> bool:
+    """Check whether a database with known members would lack quorum while the pod at ``host`` restarts."""
+    for database in DATABASES:
+        members = health.member_hosts(view, database)
+        others = health.running_hosts(view, database).intersection(members) - {host}
+        if members and len(others) < health.majority(len(members)):
+            return True
+    return False
 
 
 @condition("file-not-verified", blocks_plans=False)
