@@ -44,7 +44,7 @@ def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Da
     current = Forecast(
         _count_running(view, Database.NB), _count_running(view, Database.SB), RolloutState.from_view(view)
     )
-    if undone := [step for step in steps if _undoes_rollout(view, step)]:
+    if undone := [step for step in steps if undoes_rollout(view, step)]:
         steps = [step for step in steps if step not in undone]
         current = update_rollout(current, CENTRAL, outdated=frozenset())
     rollout = current.rollout
@@ -64,7 +64,7 @@ def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Da
     return [database for database in DATABASES if _loses_quorum(database, current, without_unready, rows)]
 
 
-def _undoes_rollout(view: ClusterView, step: Step) -> bool:
+def undoes_rollout(view: ClusterView, step: Step) -> bool:
     """Check whether ``step`` restores the value that the pod of every running member has, so that none restarts."""
     if not isinstance(step, SetEnv) or step.workload != CENTRAL:
         return False

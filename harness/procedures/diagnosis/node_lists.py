@@ -14,7 +14,12 @@ from harness.cluster._deferred_lists import can_defer
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
 from harness.cluster.saved_fields import has_temporary_min_ready
-from harness.procedures.diagnosis._advice_forecast import describe_stall, passes_forecast, starts_rollout
+from harness.procedures.diagnosis._advice_forecast import (
+    describe_stall,
+    passes_forecast,
+    starts_rollout,
+    undoes_rollout,
+)
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 from harness.util.quoting import word
 
@@ -55,18 +60,34 @@ def reconcile_steps(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     podless = frozenset(host for host in hosts if view.central_pod(view.name_at(host)) is None)
     if view.knows(Fact.LABELLED):
         yield from _reconcile_nodes(view, hosts, podless, is_uncertain=is_uncertain)
-    if central.replicas < len(hosts) or (central.replicas > len(hosts) and not is_uncertain):
-        yield Scale(CENTRAL, len(hosts)), podless
-    # Set NODE_IPS after the labels and replicas, because it restarts pods. The rollout then waits until the missing
-    # pods exist before it restarts another member.
-    if differ := hosts.symmetric_difference(view.node_ips):
-        yield SetEnv("Deployment", CENTRAL, "NODE_IPS", desired_node_ips(view)), differ
+    yield from _reconcile_deployment(view, central.replicas, podless, is_uncertain=is_uncertain)
     if central.paused:
         yield ResumeRollout(CENTRAL), frozenset()
     if stuck := _find_hosts_needing_full_restart(view, hosts):
         yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
     if view.knows(Fact.CLIENTS) and not is_uncertain:
         yield from _reconcile_clients(view, hosts)
+
+
+def _reconcile_deployment(
+    view: ClusterView, replicas: int, podless: frozenset[str], *, is_uncertain: bool
+) -> list[tuple[Step, frozenset[str]]]:
+    """Return the steps that correct ``replicas`` and NODE_IPS.
+
+    NODE_IPS normally comes last, because it restarts pods. The rollout then waits until the missing pods exist before
+    it restarts another member.
+    """
+    desired = desired_node_ips(view)
+    hosts = frozenset(desired)
+    steps: list[tuple[Step, frozenset[str]]] = []
+    if replicas < len(hosts) or (replicas > len(hosts) and not is_uncertain):
+        steps.append((Scale(CENTRAL, len(hosts)), podless))
+    if differ := hosts.symmetric_difference(view.node_ips):
+        update = SetEnv("Deployment", CENTRAL, "NODE_IPS", desired)
+        steps.append((update, differ))
+        if replicas > len(hosts) and undoes_rollout(view, update):
+            steps.reverse()  # During the rollout, scaling down would delete a member's pod instead of the surplus one.
+    return steps
 
 
 def _reconcile_nodes(
@@ -104,16 +125,25 @@ def _has_stray_pod(view: ClusterView, node: Node, podless: frozenset[str], *, is
 def _find_hosts_needing_full_restart(view: ClusterView, hosts: frozenset[str]) -> frozenset[str]:
     """Return the ``hosts`` whose pods can start only after the Deployment is scaled to 0 and back.
 
-    A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while no pod is
-    Ready. Scaling to 0 and back re-creates all pods.
+    A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while another pod
+    is not Ready. Scaling to 0 and back re-creates all pods.
     """
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
     down = [view.leader(db) is None and len(health.running_hosts(view, db)) < majority(len(hosts)) for db in DATABASES]
     is_listed = hosts == frozenset(view.node_ips)
-    if all(down) or (any(down) and is_listed and not any(pod.ready for pod in view.pods_of(CENTRAL))):
+    if all(down) or (any(down) and is_listed and _is_rollout_blocked(view, stuck)):
         return stuck
     return frozenset()
+
+
+def _is_rollout_blocked(view: ClusterView, stuck: frozenset[str]) -> bool:
+    """Check whether no pod is Ready, or a pod outside the ``stuck`` hosts keeps failing and uses up maxUnavailable."""
+    pods = view.pods_of(CENTRAL)
+    if not any(pod.ready for pod in pods):
+        return True
+    running = {node.address for node in view.nodes if node.ready} - stuck
+    return any(pod.active and pod.restarts and not pod.ready and pod.address in running for pod in pods)
 
 
 def _reconcile_clients(view: ClusterView, hosts: frozenset[str]) -> Iterator[tuple[Step, frozenset[str]]]:
@@ -272,9 +302,11 @@ def _has_ready_pod_without_member(view: ClusterView) -> bool:
     """
     running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
     queried = {report.node for report in view.reports} - _find_nodes_joining_without_quorum(view)
-    return any(
-        pod.ready and pod.active and pod.node in queried and pod.address not in running for pod in view.pods_of(CENTRAL)
-    )
+    suspects = [pod for pod in view.pods_of(CENTRAL) if pod.ready and pod.active and pod.address not in running]
+    # The leaders report on every member, so their status is enough to show that a pod has none.
+    if all(view.leader(db) is not None and not view.leader_is_derived(db) for db in DATABASES):
+        return bool(suspects)
+    return any(pod.node in queried for pod in suspects)
 
 
 def _find_nodes_joining_without_quorum(view: ClusterView) -> set[str]:
