@@ -13,7 +13,12 @@ from harness.procedures._recovery.decisions import NewCluster
 from harness.procedures._recovery.facts import CopyChoice, RecoveryFacts, is_stopped, is_uninspected
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import create_plan, start_member, update_clients
-from harness.procedures._recovery.rebuild_checks import build_notes, check_rebuild, warn_about_damage
+from harness.procedures._recovery.rebuild_checks import (
+    build_notes,
+    check_rebuild,
+    describe_stopped_clusters,
+    warn_about_damage,
+)
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.repair import build_node_ips_steps
@@ -32,23 +37,25 @@ def plan_rebuild(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
         checks.append(_warn_about_chosen_file(choice, Database.SB, "the other copies of sb are set aside"))
     checks += check_rebuild(facts, cluster, inspected=[name for name in files if not is_uninspected(files, name)])
     checks += warn_about_damage(files, cluster.databases)
-    return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), build_notes(view, cluster), checks)
+    return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), _list_notes(facts, cluster), checks)
 
 
 def plan_rebuild_from_file(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     """Return a plan that rebuilds one database from the renamed file that the operator has chosen."""
-    view = facts.view
     warning = _warn_about_chosen_file(facts.choice, cluster.databases[0], "newer writes are backed up, but not merged")
     plan_steps, checks = _build_steps(facts, cluster, ()), (warning, *check_rebuild(facts, cluster))
-    return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), build_notes(view, cluster), checks)
+    return create_plan(cluster.source_node, plan_steps, _explain_order(cluster), _list_notes(facts, cluster), checks)
 
 
 def plan_rebuild_with_empty_sb(facts: RecoveryFacts, cluster: NewCluster) -> Plan:
     """Return a plan that rebuilds nb and sets all sb files aside, so that the source node creates an empty sb."""
-    view = facts.view
     plan_steps, checks = _build_steps(facts, cluster, facts.gone, empty_sb=True), check_rebuild(facts, cluster)
     order = f"{_explain_order(cluster)}; sb starts empty"
-    return create_plan(cluster.source_node, plan_steps, order, build_notes(view, cluster), checks)
+    return create_plan(cluster.source_node, plan_steps, order, _list_notes(facts, cluster), checks)
+
+
+def _list_notes(facts: RecoveryFacts, cluster: NewCluster) -> list[str]:
+    return [*describe_stopped_clusters(facts, cluster), *build_notes(facts.view, cluster)]
 
 
 def _warn_about_chosen_file(choice: CopyChoice, database: Database, consequence: str) -> Check:

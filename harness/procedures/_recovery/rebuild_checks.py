@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from harness.cluster import ClusterView, Database, Fact, Node, health
 from harness.cluster.addresses import host_of
-from harness.cluster.database_copy import describe_copies
+from harness.cluster.database_copy import FIRST_ENTRIES, describe_copies, was_replaced
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.procedures import recover_split
@@ -151,3 +151,18 @@ def _describe_discarded_clusters(view: ClusterView, cluster: NewCluster) -> Iter
                 f"{database}: writes to the cluster that {leader} bootstrapped will exist only in that cluster's "
                 "backup (apply reports the row count)"
             )
+
+
+def describe_stopped_clusters(facts: RecoveryFacts, cluster: NewCluster) -> Iterator[str]:
+    """Yield a note for each second cluster that has client writes, but no running leader to back it up from."""
+    set_aside = {(database, node.name) for database, node in cluster.set_aside}
+    for loss in cluster.losses:
+        database = loss.database
+        covered = {loss.best.cluster_id, *(status.cluster_id for _, status in facts.view.leaders(database))}
+        for copy in facts.find_copies_in_use(database):
+            has_own_writes = copy.cluster_id not in covered and copy.index > FIRST_ENTRIES
+            if has_own_writes and (database, copy.node) in set_aside and not was_replaced(copy, facts.copies):
+                yield (
+                    f"{database}: {copy.node} has the file of another cluster, whose rows are not merged. They will "
+                    f"exist only in {database.file}.aside-TIME on {copy.node}"
+                )

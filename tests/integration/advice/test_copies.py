@@ -80,6 +80,11 @@ def describe_data_loss(
         # so.
         saved = {s.source for s in plan.steps if isinstance(s, Backup) and s.database is Database.NB}
         saved = {node for node in saved if any(f"that {node} bootstrapped" in note for note in plan.notes)}
+        # If that cluster is not running, the plan must rename its file and say where the rows are.
+        renamed = {s.node for s in plan.steps if isinstance(s, SetAside) and s.database is Database.NB}
+        unrelated = {node for node in renamed if all(rows[node].isdisjoint(rows[kept]) for kept in bootstrap_nodes)}
+        locations = {note.partition("ovnnb_db.db.aside-TIME on ")[2] for note in plan.notes}
+        saved |= unrelated & locations
         ready = [len(rows[node.name]) for node in view.nodes if node.ready and node.name not in saved]
         return (
             "the plan recovers from an older copy"
@@ -89,7 +94,7 @@ def describe_data_loss(
     if pair is None:
         return ""
     lost = [node for node in cleared_nodes(plan) if len(rows[node]) > len(rows[pair[0]])]
-    for node in [node for node in lost if not view.node(node).ready]:
+    for node in [node for node in lost if not lab.machines.require_machine(node).powered]:
         # The files on a node that is down are inaccessible. If the node returns in time, the step must keep them.
         lab.inject(Fault(FaultKind.NODE_UP, (node,)))
         lost = [
@@ -104,7 +109,7 @@ def test_plans_never_discard_most_complete_copy(numbers: range, pytestconfig: py
     assert_plans_keep_most_complete_copy(shift_by_seed(numbers, pytestconfig))
 
 
-@pytest.mark.parametrize("number", [591, 30160, 51081])
+@pytest.mark.parametrize("number", [591, 30160, 51081, 551093700231, 551093701567])
 def test_plans_keep_most_complete_copy_for_seeds_that_once_failed(number: int) -> None:
     assert_plans_keep_most_complete_copy(range(number, number + 1))
 
