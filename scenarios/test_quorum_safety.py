@@ -34,6 +34,7 @@ from harness.invariants import Invariant
 from harness.lab import Lab
 from harness.procedures import documented, guarded
 from harness.procedures.diagnosis.node_lists import reconcile_steps
+from harness.procedures.steps import DeletePod
 
 pytestmark = pytest.mark.ovn(backends=["sim"])  # Only the simulator can control the schedule.
 
@@ -121,9 +122,13 @@ def restore_missing_pods(cluster: LabExecutor, view: ClusterView) -> None:
     left without a pod. No procedure can prevent that race, and the operator has to restore the pod before resuming.
     """
     members = health.all_member_hosts(view)
+    down = {node.name for node in view.nodes if not node.ready}
     if any(node.ready and node.address in members and view.central_pod(node.name) is None for node in view.nodes):
         for step, _ in reconcile_steps(view):
-            step.act(cluster, view)
+            if isinstance(step, DeletePod) and (pod := view.central_pod(step.node)) and step.node in down:
+                cluster.delete_pod(pod.name)  # The suggested command has --wait=false, because no kubelet confirms it.
+            else:
+                step.act(cluster, view)
 
 
 def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], Plan], fault: NodeFault | None) -> int:
@@ -193,6 +198,7 @@ def test_add_is_quorum_safe(
 @given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
 @example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
 @example(members=3, role="dead", install="v1.16, chart v2", schedule=None, fault=None)
+@example(members=5, role="dead", install="v1.14", schedule=990, fault=NodeFault("crash", 3, 0, 7))
 def test_replace_is_quorum_safe(
     ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:

@@ -14,6 +14,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis._reverted_change import RevertedChange, find_reverted_change
+from harness.procedures.diagnosis._step_commands import format_commands
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions._old_configuration import OLD_CONFIGURATION
 from harness.procedures.steps import DeletePod, Label, RolloutStatus, Scale, SetEnv, Step, StopCentral, Unlabel
@@ -54,7 +55,7 @@ def advise_on_reverted_change(view: ClusterView, files: Files, findings: Sequenc
 def _add_commands(view: ClusterView, cause: Check, change: RevertedChange, rejoined: list[str]) -> Check:
     hosts = _choose_hosts(view, change, rejoined)
     steps = list(_build_steps(view, change, hosts))
-    commands = [line for step in steps for line in step.commands(view)]
+    commands = [line for step in steps for line in format_commands(view, step)]
     for number, host in enumerate(rejoined, 1):
         option = " --accept-stall" if len(change.expected) + len(rejoined) - number < 3 else ""
         commands.append(f"ovnswap plan remove {word(view.name_at(host))}{option}")

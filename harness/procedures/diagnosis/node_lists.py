@@ -20,6 +20,7 @@ from harness.procedures.diagnosis._advice_forecast import (
     starts_rollout,
     undoes_rollout,
 )
+from harness.procedures.diagnosis._step_commands import format_commands
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 from harness.util.quoting import word
 
@@ -261,7 +262,7 @@ def advise_reconciliation(
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
         return (), ""
     selected = [step for step, _ in steps]
-    return tuple(line for step in selected for line in step.commands(view)), describe_stall(view, selected)
+    return tuple(line for step in selected for line in format_commands(view, step)), describe_stall(view, selected)
 
 
 def _select_safe_steps(view: ClusterView, *, begun: bool) -> list[tuple[Step, frozenset[str]]]:

@@ -98,3 +98,10 @@ def test_last_copy_finding_names_copies_of_further_clusters(events, count):
     findings = [check for check in diagnose(build_cluster(f"5, {events}").view) if check.id == "LAST-COPY"]
     assert findings
     assert sum(mentions(check.why, "b", "c") for check in findings) == count
+
+
+@pytest.mark.parametrize(("fault", "waits"), [("crashing", True), ("dead", False)])
+def test_deletion_of_stray_pod_waits_only_if_its_node_is_ready(fault, waits):
+    view = build_cluster(f"4, kicked both d, node-ips abc, rolled abc, unlabelled d, {fault} d").view
+    (command,) = [line for line in advise_reconciliation(view, ())[0] if "delete pod" in line]
+    assert ("--wait=false" not in command) is waits
