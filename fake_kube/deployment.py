@@ -168,7 +168,10 @@ class DeploymentController(Watcher):
             rs.desired != deployment.replicas for rs in self._owned_replicasets(deployment) if rs.replicas > 0
         )
         if deployment.paused or is_scaling:
+            sizes = [rs.replicas for rs in self._owned_replicasets(deployment)]
             self._scale(deployment)
+            if not deployment.paused and sizes == [rs.replicas for rs in self._owned_replicasets(deployment)]:
+                self._enqueue(name)  # Updating only the ReplicaSets' annotations also triggers another sync.
         elif deployment.strategy == "Recreate":
             # Create new pods only after all old pods are gone or Failed.
             new = self.new_replicaset(deployment)

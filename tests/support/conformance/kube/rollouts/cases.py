@@ -206,3 +206,14 @@ def deleted_pod_returns_to_cordoned_node(history: History) -> Iterator[Action]:
     yield Action("delete_pod", _pod_on(history, "a"))
     yield from _run_kubelets(history, "abc")
     assert _ready_nodes(history, 0) == "abc"
+
+
+@_case(CENTRAL._replace(nodes="abcd", surge=2, unavailable=0))
+def rollout_continues_after_scaling_that_resizes_no_replicaset(history: History) -> Iterator[Action]:
+    yield Action("set_template", 1)
+    while len(_ready_nodes(history, 1)) < 2:
+        pod = next(pod for pod in history.state.pods if pod.bound and (pod.terminating or not pod.ready))
+        yield Action("remove_pod" if pod.terminating else "mark_ready", pod)
+    assert len(_ready_nodes(history, 0)) == 1
+    yield Action("set_spec", {"replicas": 2})
+    assert not _ready_nodes(history, 0)
