@@ -57,7 +57,7 @@ MUTANTS = (
     RaftMutant(wrong.who_answers_is_a_quorum, "S7", faults=2),
     RaftMutant(wrong.overwrites_what_it_has, "S6"),
     RaftMutant(wrong.commits_without_a_match, "S6"),
-    RaftMutant(wrong.deposed_leader_is_obeyed, "S1"),
+    RaftMutant(wrong.deposed_leader_is_obeyed, "S1", faults=2),
     RaftMutant(wrong.answers_before_the_commit, "S17"),
     RaftMutant(wrong.serves_before_the_commit, "S18"),
     RaftMutant(wrong.ghost_is_replaced, "S13", fault_types=("wipe",)),
