@@ -334,8 +334,8 @@ class RemedyFinder:
             files = self._read_files(name)
             if not self._has_unfinished_run and (files is None or files.names is None):
                 return (
-                    f". If nb lacks your data, do not run these commands, because {name} may have the only copy: "
-                    f"ovnswap apply recover --copy {word(name)}"
+                    f". If nb lacks your subnets or pods, {name} may have the only copy. In that case, run this "
+                    f"instead of the commands below: ovnswap apply recover --copy {word(name)}"
                 )
         return ""
 

@@ -77,7 +77,7 @@ NODE_SCRIPT = re.compile(r"for n in ([^;]+); do ovnswap collect --node-files \| 
 """Matches the command that runs node-files.sh on several nodes."""
 DATA_CHOICE = re.compile(r"decide which data to keep.* with the copy on (?P<node>\S+): (?P<command>ovnswap .*)")
 """Matches advice that leaves the choice between the running cluster and another copy to the operator."""
-MISSING_DATA = re.compile(r"\. If nb lacks your data, .* (?P<node>\S+) may have the only copy: (?P<command>ovnswap .*)")
+MISSING_DATA = re.compile(r"\. If nb lacks [^,]*, (?P<node>\S+) may have the only copy[^:]*: (?P<command>ovnswap .*)")
 """Matches a final sentence that applies only if the operator finds that rows are missing."""
 ANNOUNCED_STALL = re.compile(r"writes stop|writes stall|stop ovn-central")
 """Matches advice or the output of a plan that announces a temporary loss of quorum."""
