@@ -84,6 +84,11 @@ class SandboxClock(ScriptClock):
     def begin_request(self) -> None:
         self._requests += 1
         super().begin_request()
+        if not self.is_sequential:
+            # Otherwise, one busy job would keep the others asleep, and background jobs would never overlap.
+            for wakeup, _, is_limit, done in self._sleepers:
+                if not is_limit and wakeup <= self._cluster.kube.now() + 1e-6:
+                    _complete_future(done)
 
     async def wait_for_turn(self, description: str, *, takes_time: bool = True) -> None:
         if self.is_sequential:
