@@ -12,11 +12,19 @@ from dataclasses import dataclass
 
 from fake_kube.cluster import Cluster
 from fake_kube.objects import Pod
-from fake_kube.profile import KubeOvnProfile, image_has_integrity_check
+from fake_kube.profile import DuplicateLeader, KubeOvnProfile, image_has_integrity_check
 from fake_kube.timers import Timers
 
 POLL_INTERVAL = 5.0
 """The poll interval of current releases, in seconds. See :attr:`KubeOvnProfile.checker_period`."""
+
+_STALE_FLAG_SECONDS = (*(0.0,) * 9, 0.3, 0.9, 3.0)
+"""The possible times from a leadership transfer until the former leader's checker queries its peers.
+
+0 means that the transfer falls between two polls. On real pods, 1 of 15 transfers fell inside a poll, which took up to
+0.8 s. A poll takes 3 s longer if the active ovn-northd does not respond. A quarter of these values are inside a poll,
+so that short searches find the race.
+"""
 
 CENTRAL = "ovn-central"
 NB_LABEL = "ovn-nb-leader"
@@ -100,6 +108,28 @@ class LeaderChecker:
     def stop(self) -> None:
         """Stop all checkers."""
         self._timers.close()
+
+    def notice_transfer(self, pod: Pod, db: str) -> None:
+        """Let the schedule decide whether the server of ``db`` in ``pod`` has transferred leadership during a poll.
+
+        The real checker reads its own server's role, sends up to three API requests, and then queries its peers. After
+        a transfer in between, it takes the successor for a second leader. The polls of this model take no time, so the
+        race is decided here instead.
+
+        Releases that require three detections are not affected, because their next poll resets the count.
+        """
+        ask_peers = self._hooks.ask_peers
+        if ask_peers is None or self._profile.duplicate_leader is not DuplicateLeader.AT_ONCE:
+            return
+        delay = _STALE_FLAG_SECONDS[self._cluster.choose_index("leader checker polls", len(_STALE_FLAG_SECONDS))]
+        restarts = pod.restarts
+
+        def finish_poll() -> None:
+            if pod.running and pod.restarts == restarts:
+                ask_peers(pod, db, lambda peers: self._check_peers(pod, peers))
+
+        if delay:
+            self._timers.later(delay, finish_poll)
 
     def _tick(self) -> None:
         self._timers.later(self._profile.checker_period, self._tick)

@@ -37,6 +37,10 @@ class LeaderRecord(NamedTuple):
     sid: str
 
 
+TRANSFER_NOTE = "transfer leadership"
+"""The note that a leader writes when it transfers leadership."""
+
+
 class NoteRecord(NamedTuple):
     """A note in the file. The note ``left`` means that the server left the cluster and will refuse to open the file.
 

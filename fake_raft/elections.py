@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fake_raft.disk import LeaderRecord, NoteRecord
+from fake_raft.disk import TRANSFER_NOTE, LeaderRecord, NoteRecord
 from fake_raft.messages import AppendRequest, BecomeLeader, Entry, VoteReply, VoteRequest
 from fake_raft.profile import PreVote
 from fake_raft.replies import send_add_server_reply, send_remove_server_reply
@@ -223,7 +223,7 @@ def transfer_leadership(s: State, choose: int, preferred: str | None = None) -> 
         connection = s.route(target)
         assert connection is not None, "the transfer target must be connected"
         s.send_on(connection, BecomeLeader(s.term))
-        s.save(NoteRecord("transfer leadership"))
+        s.save(NoteRecord(TRANSFER_NOTE))
 
 
 def choose_transfer_target(s: State, choose: int) -> str | None:

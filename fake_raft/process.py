@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, TypeAlias, cast
 from fake_raft.backlog import Backlog
 from fake_raft.clients import CommitCallback, Transactions
 from fake_raft.clock import VirtualClock
-from fake_raft.disk import RECORD_TYPES, Disk, Header, Record
+from fake_raft.disk import RECORD_TYPES, TRANSFER_NOTE, Disk, Header, NoteRecord, Record
 from fake_raft.fsync import Syncer
 from fake_raft.full_disk import apply_failed_write
 from fake_raft.messages import Envelope, InstallSnapshot, Message, Servers
@@ -102,6 +102,9 @@ class Process:
         self._busy_until_us = 0
         self.on_snapshot: Callable[[Process], None] | None = None
         """An observer that is called with the sender of each snapshot that this server receives."""
+        self.on_transfer: Callable[[], None] | None = None
+        """An observer that is called whenever this server asks another server to take over its leadership."""
+        self._transfer_count = 0
         self._started = False
         """Whether the process was ever started. If so, ``_server`` and ``_state`` are set."""
         self._server: Server
@@ -273,9 +276,17 @@ class Process:
         return CommandReply(code, text)
 
     def _pick_target(self) -> int:
+        """Return the position at which the search for a successor starts.
+
+        A real server picks a new random position for each transfer (ovsdb/raft.c). The count of earlier transfers is
+        added, because a schedule that repeats one choice would otherwise pass the leadership between two servers
+        forever.
+        """
         s = self._state
         has_choice = len(s.others) > 1 and s.role is LEADER and self._profile.join_by_commit
-        return self._choices.choose("transfer target", len(s.others)) if has_choice else 0
+        if not has_choice:
+            return 0
+        return self._choices.choose("transfer target", len(s.others)) + self._transfer_count
 
     def _leave_jitter(self) -> int:
         span = self._state.timer // 10
@@ -459,6 +470,8 @@ class Process:
                     self._drop_database(DropDatabase())
                     return
                 self._record_event(effect)  # type: ignore[arg-type]
+                if kind is NoteRecord and effect == NoteRecord(TRANSFER_NOTE):
+                    self._report_transfer()
             else:
                 EFFECT_HANDLERS[kind](self, effect)
         if self._transactions.waiting and self._running:
@@ -467,6 +480,11 @@ class Process:
                 self._network.changes += 1
                 self._apply_effects(self._server.finish())
         self._report_change()
+
+    def _report_transfer(self) -> None:
+        self._transfer_count += 1
+        if self.on_transfer is not None:
+            self.on_transfer()
 
     def _schedule_wake(self, effect: ScheduleWakeup) -> None:
         """Schedule the requested wake-up, unless the server has since requested an earlier one."""

@@ -23,6 +23,7 @@ from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import Capability, LabExecutor
+from harness.executors._setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, Violation
 from harness.procedures._handover import drop_finished_steps, plan_final_steps
 from harness.procedures._node_stop import check_live_stop
@@ -611,7 +612,7 @@ def leader(executor: LabExecutor, database: Database) -> str:
 def move_leadership_away(executor: LabExecutor, database: Database, node: str) -> None:
     """Move the leadership of ``database`` away from ``node``."""
     if leader(executor, database) == node:
-        assert executor.move_leadership(database, node).ok, "the leader refused to transfer leadership"
+        assert transfer_for_setup(executor, database, node).ok, "the leader refused to transfer leadership"
         executor.wait(
             lambda: leader(executor, database) != node, HEALTHY_TIMEOUT, f"{database} leadership to leave {node}"
         )

@@ -10,6 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
+from harness.executors._setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
 from harness.rehearsal.case import Case
@@ -111,7 +112,7 @@ def transfer_initial_leadership(lab: LabExecutor) -> None:
         for database in DATABASES:
             pair = view.leader(database)
             if pair is not None and pair[0] == first:
-                lab.move_leadership(database, first)
+                transfer_for_setup(lab, database, first)
         lab.wait(lambda: not health.all_problems(lab.view()), SETTLE_TIMEOUT, "leadership to move")
         if has_moved():
             break

@@ -20,6 +20,7 @@ from harness.cluster.sizes import MIB
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import Capability, Reply, Timing
+from harness.executors._setup_transfers import is_setup_transfer
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.sim import database_files, message_trace
 from harness.executors.sim.client import SimulatedClient
@@ -74,6 +75,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         self._checker = LeaderChecker(
             self.kube, self._query_leader_flags, kube_ovn, self.machines.leader_checker_hooks()
         )
+        world.on_transfer = self._notify_checker
         self._form_cluster(kube_ovn)
         if spec.sizes is not None:  # A real cluster also grows only after it has formed.
             world.size_model = SizeModel(spec.sizes, cost_profile(spec.versions.ovs))
@@ -226,6 +228,11 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             return
         leads = [db for db, server in container.machine.servers.items() if server.is_leader]
         on_result(LeaderFlags(Database.NB in leads, Database.SB in leads, self._northd.active() is container))
+
+    def _notify_checker(self, node: str, database: Database) -> None:
+        container = self.machines.container_on(self.machines.require_machine(node))
+        if container is not None and container.serving and not is_setup_transfer():
+            self._checker.notice_transfer(container.pod, database.value)
 
     # -- act ----------------------------------------------------------------------------------------------------
 

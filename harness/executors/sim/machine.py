@@ -5,6 +5,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from operator import call
 
 from fake_kube.runtime import Timer
@@ -48,7 +49,8 @@ class SharedSimState:
     """The state that all simulated machines share.
 
     If ``journal`` is set, it records the servers' disk writes. ``hampered`` holds the names of the machines that have
-    an active disk fault. Without a ``size_model``, long operations take no time.
+    an active disk fault. Without a ``size_model``, long operations take no time. ``on_transfer`` is called with the
+    node and the database of each server that transfers leadership.
     """
 
     clock: VirtualClock
@@ -59,6 +61,7 @@ class SharedSimState:
     journal: Journal | None = None
     hampered: dict[str, None] = field(default_factory=dict)
     size_model: SizeModel | None = None
+    on_transfer: Callable[[str, Database], None] | None = None
 
 
 DISK_FULL_ERROR = "No space left on device"
@@ -182,6 +185,8 @@ class SimulatedMachine(BaseMachine):
             world.clock, world.network, world.tape, world.profile, disk, address, name=f"{self.name}/{database}"
         )
         process.journal = world.journal
+        if world.on_transfer is not None:
+            process.on_transfer = partial(world.on_transfer, self.name, database)
         head_start_us = 0
         if world.size_model is not None:
             world.size_model.attach(process, database)

@@ -12,6 +12,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, r
 from harness.cluster.faults import Fault
 from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
+from harness.executors._setup_transfers import transfer_for_setup
 from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal._comparison import binding
@@ -188,7 +189,7 @@ def _align_leaders(lab: LabExecutor, desired: Mapping[Database, str]) -> bool:
             return True
         for database, leader in current.items():
             if leader != desired.get(database):
-                lab.move_leadership(database, leader)
+                transfer_for_setup(lab, database, leader)
         lab.sleep(lab.timing.poll)
         lab.wait(lambda: not health.all_problems(lab.view()), SETTLE_TIMEOUT, "leadership to move")
     return _find_leaders(lab.view()) == desired

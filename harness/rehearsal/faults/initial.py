@@ -16,6 +16,7 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
+from harness.executors._setup_transfers import transfer_for_setup
 from harness.rehearsal._old_files import OLD_FILES, add_stopped_member
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 
@@ -99,7 +100,7 @@ def inject_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
             lab.inject(fault)
         for database in DATABASES:  # Change the leader, so that the saved file copies become outdated.
             if (pair := lab.view().leader(database)) is not None:
-                lab.move_leadership(database, pair[0])
+                transfer_for_setup(lab, database, pair[0])
         lab.wait(lambda: not health.all_problems(lab.view()), 2 * SETTLE_SECONDS, "leadership to move")
     for named_fault, node in selected:
         _inject(lab, named_fault, node)

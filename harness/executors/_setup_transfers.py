@@ -1,0 +1,28 @@
+"""Transfer leadership to arrange a lab's initial state, without the side effects that a procedure has to expect."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+
+from harness.cluster import Database
+from harness.executor import Executor, Reply
+
+_IS_SETUP = ContextVar("is_setup_transfer", default=False)
+
+
+def transfer_for_setup(lab: Executor, database: Database, node: str) -> Reply:
+    """Transfer the leadership of ``database`` away from ``node``.
+
+    The simulated leader checker never races with this transfer. Its exit would restart the pod, and the lab would not
+    have the requested state.
+    """
+    token = _IS_SETUP.set(True)
+    try:
+        return lab.move_leadership(database, node)
+    finally:
+        _IS_SETUP.reset(token)
+
+
+def is_setup_transfer() -> bool:
+    """Return whether the current executor call comes from :func:`transfer_for_setup`."""
+    return _IS_SETUP.get()
