@@ -352,9 +352,10 @@ class NorthdControl(Protocol):
     """An optional method that decides which ovn-northd is active. It changes neither Raft nor Kubernetes."""
 
     def control_northd(self, node: str, *commands: str) -> Reply:
-        """Send each of ``commands`` (``status``, ``pause`` or ``resume``) to the ovn-northd on ``node``.
+        """Send each of ``commands`` to the ovn-northd on ``node``.
 
-        A failed command does not prevent the next one. The reply has the exit code of the last command.
+        The commands are ``status``, ``pause``, ``resume``, ``nb-connection-status`` and ``sb-connection-status``. A
+        failed command does not prevent the next one. The reply has all output, and the exit code of the last command.
         """
 
 

@@ -172,6 +172,9 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
 
 @given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
 @example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
+# In these two schedules, a leadership transfer makes Kube-OVN's leader checker end the former leader's container.
+@example(members=3, role="leads-both", install="v1.14", schedule=8, fault=None)
+@example(members=3, role="leads-both", install="v1.16, chart v2", schedule=0, fault=None)
 @example(members=3, role="leads-both", install="v1.12", schedule=None, fault=NodeFault("crash", 0, 0, 0))
 @example(members=4, role="leads-neither", install="v1.13", schedule=None, fault=NodeFault("crash", 1, 9, 0))
 def test_remove_is_quorum_safe(

@@ -22,6 +22,8 @@ MAX_QUOTE_LENGTH = 400
 """The maximum number of characters of a line that are shown."""
 
 CERTIFICATE_EXPIRED = "certificate-expired"
+SECOND_LEADER = "the leader checker saw two leaders, because leadership moved during its poll or a database was split"
+"""The meaning of the leader checker's last line. Only the servers' statuses can tell the two causes apart."""
 
 
 class Subject(Enum):
@@ -86,8 +88,9 @@ MEANINGS = (
         "VERSION",
     ),
     (("failed: wrong cluster ",), "servers with different cluster IDs tried to connect", "second-cluster"),
+    (("found another ovn-nb leader at ", "found another ovn-sb leader at "), SECOND_LEADER, "second-cluster"),
     (
-        ("found another ovn-nb leader at ", "found another ovn-sb leader at ", "conflicting live cluster IDs "),
+        ("conflicting live cluster IDs ",),
         "a database was split into two clusters, each with its own leader",
         "second-cluster",
     ),

@@ -18,6 +18,18 @@ ACTIVE_STATUS = "Status: active"
 """The reply to the control command ``status`` from the instance that holds the lock."""
 
 
+QUERY = ("status", "nb-connection-status", "sb-connection-status")
+"""The control commands that show whether an ovn-northd holds the lock, and whether it is connected to both leaders."""
+
+NOT_CONNECTED = "not connected"
+"""The reply to a connection query from an instance that is searching for a leader."""
+
+
+def is_running(reply: str) -> bool:
+    """Return whether ``reply`` to :data:`QUERY` comes from an instance that holds the lock or waits for it."""
+    return ACTIVE_STATUS in reply or "Status: standby" in reply
+
+
 def build_northd_script(*commands: str) -> str:
     """Return a shell script that sends ``commands`` to the ovn-northd of a pod.
 
@@ -35,9 +47,19 @@ def is_handover_needed(view: ClusterView, stopping: Collection[str]) -> bool:
     return any(pod.node not in stopping for pod in complete)
 
 
-def partition_pods(view: ClusterView) -> tuple[list[Pod], list[Pod]]:
-    """Return the members' pods whose NODE_IPS lists every live member of nb, and those whose NODE_IPS does not."""
+def partition_pods(view: ClusterView, hosts: Collection[str] | None = None) -> tuple[list[Pod], list[Pod]]:
+    """Return the members' pods whose NODE_IPS lists all ``hosts``, and those whose NODE_IPS does not.
+
+    By default, ``hosts`` are the live members of nb.
+    """
     live = health.live_hosts(view, Database.NB)
+    required = live if hosts is None else frozenset(hosts)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]
-    complete = [pod for pod in pods if live.issubset(nb_leader.node_ips_of(pod))]
-    return complete, [pod for pod in pods if pod not in complete]
+    listing = [pod for pod in pods if required.issubset(nb_leader.node_ips_of(pod))]
+    return listing, [pod for pod in pods if pod not in listing]
+
+
+def has_incomplete_pods(view: ClusterView) -> bool:
+    """Return whether the NODE_IPS of some member's pod lacks a live member. Otherwise, any instance can be active."""
+    _, incomplete = partition_pods(view)
+    return bool(incomplete)

@@ -131,6 +131,27 @@ def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[
     return [addresses for addresses in map(node_ips_of, pods) if host in addresses]
 
 
+def prevents_start(view: ClusterView, stopping: Collection[str] = ()) -> bool:
+    """Return whether a starting pod, or else the next pod, cannot start unless the leadership of nb moves.
+
+    Members at the addresses in ``stopping`` do not count as possible leaders.
+    """
+    if not is_required_at_start(view) or (leader := leader_host(view)) is None:
+        return False
+    lists = _start_address_lists(view, stopping)
+    if all(leader in addresses for addresses in lists):
+        return False
+    return bool(health.live_hosts(view, Database.NB).difference(stopping).intersection(*lists))
+
+
+def is_start_blocked(view: ClusterView) -> bool:
+    """Return whether a pod exists that cannot start until the leadership of nb moves.
+
+    Waiting cannot make that transfer safer, because the cluster tolerates a failure again only after the pod starts.
+    """
+    return bool(starting_pods(view)) and prevents_start(view)
+
+
 def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | None:
     """Return the address of the leader of nb if it has to transfer leadership, or else None.
 

@@ -19,6 +19,7 @@ from harness.procedures.request import record_fields_for_plan
 from harness.report.run_live import Reporter
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
+from harness.runner._unplanned_stops import StopDetector
 from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
 from harness.runner.journal import FileJournal
@@ -52,12 +53,16 @@ def run(
     start_time, started, recorder = utc_now(), lab.executor.now(), RunRecorder(journal.record_without_timestamp)
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
 
+    stop_detector = StopDetector()
+
     def on_poll(margins: Mapping[str, int]) -> None:
         if lab.lock is not None and lab.lock.stop_requested_by:
             control.request_stop(f"requested by {lab.lock.stop_requested_by}")
         reporter.margins(margins)
         control.check_quorum(margins)
         control.view = recorder.view
+        if recorder.view is not None:
+            stop_detector.observe(recorder.view)
         if client is not None:
             control.check_write_stalls(client)
 
@@ -66,6 +71,8 @@ def run(
 
     def watch(progress: Progress) -> None:
         recorder.record_progress(progress)
+        if progress.kind == "started":
+            stop_detector.start_step(progress.number, progress.step)
         if lab.watch is not None:
             lab.watch(progress)
         audit.record_progress(progress, recorder.view)
@@ -113,6 +120,7 @@ def run(
         recorder=recorder,
         unobserved=unobserved,
         switch_restarts=session.observer.read_switch_restarts(),
+        unplanned_stops=tuple(stop_detector.stops),
     )
 
 

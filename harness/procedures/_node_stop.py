@@ -8,13 +8,15 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Node, health
+from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.executor import Executor, WaitTimeout, check_member_file
 from harness.procedures._replication_watch import INTERVAL, ReplicationWatch
 from harness.procedures._stop_checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members
-from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts, request_transfer
+from harness.procedures.steps._transfer import send_transfer
+from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts
 from harness.util.phrases import join_names
 
 LEADERSHIP = "LEADERSHIP"
@@ -121,9 +123,12 @@ def request_transfers(executor: Executor, nodes: Sequence[Node]) -> bool:
     stopping = {node.address for node in nodes}
     if stopping >= health.all_member_hosts(view):
         return True
+    # The leadership can pass through several of the nodes, and the leader checker may then stop all of them.
+    if not is_transfer_safe(view, stopping):
+        return True
     for database, host in leaders.items():
         if host in stopping:
-            request_transfer(executor, view, database)
+            send_transfer(executor, database, view.name_at(host))
     return len(leaders) == len(DATABASES) and stopping.isdisjoint(leaders.values())
 
 
@@ -142,12 +147,22 @@ def prepare_stop(
         return checks
     with suppress(WaitTimeout):
         executor.wait(lambda: request_transfers(executor, members), TRANSFER_TIMEOUT, "the leadership transfers")
+    executor.sleep(find_checker_delay(view, members))
     with suppress(WaitTimeout):
         executor.wait(lambda: has_settled(executor.view(), members), SETTLE_TIMEOUT, "the new leaders")
     return [
         *check_stop_once(executor, names, verify_files, accept_stall=accept_stall),
         check_leaders(executor.view(), members),
     ]
+
+
+def find_checker_delay(view: ClusterView, members: Sequence[Node]) -> float:
+    """Return the seconds after their transfers in which ``members`` may exit. ``view`` is from before the transfers.
+
+    The caller must wait that long, or it could report a healthy member that is about to stop.
+    """
+    is_leading = not {node.address for node in members}.isdisjoint(find_leader_hosts(view).values())
+    return CHECKER_ROUND if is_leading and can_transfer_stop_leader(view) else 0
 
 
 def has_settled(view: ClusterView, members: Sequence[Node]) -> bool:

@@ -37,6 +37,7 @@ from harness.procedures.planning import lookup
 from harness.procedures.planning._client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
 from harness.procedures.planning._client_updates import build_update, schedule_updates
 from harness.procedures.planning._controller_restart import add_controller_restart
+from harness.procedures.planning._transfer_notes import build_transfer_notes
 from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
 from harness.procedures.planning.validation import NO_ORDER, validate_plan
@@ -217,6 +218,7 @@ def _build_change_plan(
     verb = "add" if old is None else "remove" if new is None else "replace"
     targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]
     notes = (*_build_node_notes(view, old, new), *updates.notes)
+    notes += build_transfer_notes(view, plan_steps)
     if verb == PlanVerb.REMOVE:
         notes += _warn_about_small_cluster(view, len(after))
     order = _explain_order(view, old, new, best)

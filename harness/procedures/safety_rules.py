@@ -150,9 +150,9 @@ LEADER_MOVED = SafetyRule(
     "LEADER-MOVED",
     "A server transfers its leadership before its pod is deleted.",
     _RESTARTS,
-    apply="Repeats the transfer for up to 20 seconds.",
+    apply="Makes up to 16 transfers.",
     guide=_SAME_TRANSFERS,
-    script="Repeats the transfer for up to 20 seconds.",
+    script="Makes up to 16 transfers.",
     commands="Request the transfer before each restart.",
 )
 LEADERS_LISTED = SafetyRule(
@@ -163,7 +163,7 @@ LEADERS_LISTED = SafetyRule(
     apply="Transfers leadership before each step and at each poll.",
     guide=_SAME_TRANSFERS,
     script="Transfers leadership before and after each restart and kick.",
-    commands="Transfer leadership before the kicks, and before and after each restart.",
+    commands="Transfer leadership before the kicks and around each restart.",
 )
 KICK_QUORUM = SafetyRule(
     "KICK-QUORUM",

@@ -37,11 +37,11 @@ from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
+from harness.executors._setup_transfers import transfer_for_setup
 from harness.invariants import Violation
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
-from harness.procedures.steps.leadership import request_transfer
 from harness.rehearsal import single_run
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -295,7 +295,8 @@ class _TransferNbLeader(Step):
     heading = "transfer the leadership of nb"
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        request_transfer(executor, view, Database.NB)
+        if (leader := view.leader(Database.NB)) is not None:
+            transfer_for_setup(executor, Database.NB, leader[0])
         executor.sleep(executor.timing.election)
 
 

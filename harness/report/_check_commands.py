@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, run_record
 from harness.cluster._copy_scripts import FREE_MEMORY, as_one_line
+from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.health import majority
 from harness.procedures.safety_rules import SafetyRule
 from harness.procedures.steps import command_lines as lines
@@ -176,15 +177,25 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
     return f"{test} && ! {labeled} | grep -vFx {_format_patterns(f'node/{node}' for node in allowed)}"
 
 
-def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str]) -> str:
     """Return a command that transfers leadership until the leader of ``database`` is not on one of ``nodes``.
 
     The attempts are limited, because older OVS releases always choose the same successor. Two of the nodes can then
     pass the leadership back and forth.
+
+    If a transfer can stop the leader, each attempt first waits for the pods on ``members``. Only one node then
+    transfers, and the command waits for the leader checker. These releases choose a random successor, so they get more
+    attempts.
     """
     is_leader = f"{lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
-    transfers = _in_pods_on(view, nodes, f"{is_leader} && {lines.transfer_leadership(view, _EACH_POD, database)}")
-    return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
+    if not can_transfer_stop_leader(view):
+        transfers = _in_pods_on(view, nodes, f"{is_leader} && {lines.transfer_leadership(view, _EACH_POD, database)}")
+        return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
+    wait = wait_until(are_following(view, members, DATABASES, is_ready=True))
+    # Move both databases, because the other one would need an election if the container exited.
+    both = "; ".join(lines.transfer_leadership(view, _EACH_POD, each) for each in DATABASES)
+    from_one_node = _in_pods_on(view, nodes, f"{is_leader} || continue; {both}; break")
+    return f"for try in $(seq 16); do {wait}; {from_one_node} | grep . || break; sleep {CHECKER_ROUND}; done"
 
 
 def wait_for_server_stop(view: ClusterView, node: str) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
+from harness.cluster._transfer_risk import can_transfer_stop_leader
 from harness.cluster.placement import is_reserved
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
@@ -164,13 +165,26 @@ def _check_pods_can_return(view: ClusterView, pods: Sequence[Pod], tolerated: It
         )
 
 
+def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+    """Return a command that moves the leader of ``database`` off ``nodes``, or "" if that could cost quorum."""
+    serving = _find_serving_pods(view)
+    # A predicted view has the original statuses, so its pods show which members have joined or left since then.
+    members = {*(pod.address for pod in serving), *health.all_member_hosts(view).intersection(view.node_ips)}
+    if can_transfer_stop_leader(view) and len(serving) - 1 < health.majority(len(members)):
+        return ""
+    return checks.move_leader_off(view, nodes, database, [pod.node for pod in serving if pod.node is not None])
+
+
 def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[str]:
     """Yield the transfers that keep both leaders listed, and off the ``stopping`` pods unless those have stopped."""
+    if has_stopped and can_transfer_stop_leader(view):
+        return  # A second member could stop while the first one is down.
     for database in DATABASES:
         if unlisted := _find_unlisted_nodes(view, database, stopping):
             nodes = unlisted if has_stopped else [*(pod.node for pod in stopping if pod.node), *unlisted]
-            purpose = f"move the leader of {database} off {' and '.join(nodes)}"
-            yield _describe(rules.LEADERS_LISTED, checks.move_leader_off(view, nodes, database), purpose)
+            if command := move_leader_off(view, nodes, database):
+                purpose = f"move the leader of {database} off {' and '.join(nodes)}"
+                yield _describe(rules.LEADERS_LISTED, command, purpose)
 
 
 def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[str]:

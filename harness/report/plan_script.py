@@ -72,6 +72,8 @@ _FUNCTION_FILES = (
     "identity",
     "queries",
     "health",
+    "northd",
+    "transfer",
     "leadership",
     "checks",
     "labels",

@@ -21,6 +21,7 @@ from harness.report._port_text import format_port_lines, serialize_ports
 from harness.report._switch_text import format_run_restarts, serialize_restarts
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
+from harness.runner._unplanned_stops import StopCause, UnplannedStop
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
 from harness.runner.write_probe import ProbeHistory, probe_failure
@@ -39,6 +40,7 @@ class RunOutcome:
         recorder: The recorded events of the run.
         unobserved: The start and end of each period in which a database's quorum was unknown.
         switch_restarts: The restarts of the ovs-ovn pods, or None if they were not measured.
+        unplanned_stops: The members that stopped although no step stopped them.
     """
 
     plan: Plan
@@ -57,6 +59,7 @@ class RunOutcome:
     recorder: RunRecorder | None = None
     unobserved: Mapping[Database, Sequence[tuple[float, float]]] = field(default_factory=dict)
     switch_restarts: SwitchRestarts | None = None
+    unplanned_stops: tuple[UnplannedStop, ...] = ()
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -119,6 +122,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
         lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
     lines += _unobserved_lines(run)
+    lines += _unplanned_stop_lines(run.unplanned_stops)
     if run.exit_code is not ExitCode.REFUSED:
         lines += format_run_restarts(run.switch_restarts)
     lines += [
@@ -136,6 +140,26 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     if run.end is not None:
         lines += end_lines(run.end)
     return [*lines, *format_port_lines(run.plan, run.steps)]
+
+
+_STOP_CAUSES = {
+    StopCause.CONTAINER_RESTARTED: "the container of pod {pod} restarted (kubectl logs --previous shows why)",
+    StopCause.NODE_NOT_READY: "its node became NotReady",
+    StopCause.POD_DELETED: "pod {pod} was deleted or evicted",
+}
+
+
+def _unplanned_stop_lines(stops: Sequence[UnplannedStop]) -> list[str]:
+    """Format one line for each pod and cause, so that a crash loop does not fill the summary."""
+    groups: dict[tuple[str, StopCause], list[UnplannedStop]] = {}
+    for stop in stops:
+        groups.setdefault((stop.pod, stop.cause), []).append(stop)
+    lines = []
+    for first, *later in groups.values():
+        cause = _STOP_CAUSES[first.cause].format(pod=clean(first.pod))
+        when = f"during step {first.step}" + (f" and {format_count(len(later), 'more time')}" if later else "")
+        lines.append(f"warning: the member on {clean(first.node)} stopped {when}, although no step stopped it: {cause}")
+    return lines
 
 
 def _unobserved_lines(run: RunOutcome) -> list[str]:
@@ -238,6 +262,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "client": client or None,
         "lowestMargin": dict(run.lowest_tolerance),
         "switchRestarts": serialize_restarts(run.switch_restarts),
+        "unplannedStops": [{**asdict(stop), "cause": stop.cause.value} for stop in run.unplanned_stops],
         "unobserved": {
             database.value: [{"from": round(start, 3), "until": round(end, 3)} for start, end in periods]
             for database, periods in run.unobserved.items()

@@ -203,7 +203,7 @@ class Runner:
                 # each unlisted member, so that the clients can keep writing.
                 with suppress(OvnswapError):
                     for host in sorted(find_members_unknown_to_clients(view := self._executor.view())):
-                        transfer_leadership_away(self._executor, view.name_at(host))
+                        transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
             self._timers.restore()
             raise
         self._timers.restore()

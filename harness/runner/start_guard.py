@@ -9,7 +9,8 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
-from harness.procedures.steps._northd_handover import can_postpone_nb_transfer
+from harness.procedures.steps._northd_handover import can_postpone_nb_transfer, follow_leaders
+from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
 from harness.runner._guard_transfers import mark_transfer
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
@@ -116,19 +117,26 @@ class StartGuard(ExecutorWrapper):
             databases[Database.NB] = False
         if Database.NB in databases and can_postpone_nb_transfer(self.inner, view):
             del databases[Database.NB]
-        return databases
+        unsafe = [database for database in databases if not can_transfer(view, database)]
+        if Database.NB in unsafe and nb_leader.is_start_blocked(view):
+            unsafe.remove(Database.NB)
+        if Database.NB in unsafe:
+            follow_leaders(self.inner, view)  # The leader has to stay, so ovn-northd's lock moves instead.
+        return {database: is_optional for database, is_optional in databases.items() if database not in unsafe}
 
     def _transfer_if_unlisted(self, view: ClusterView) -> None:
         # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
         if not all(nb_leader.is_membership_settled(view, database) for database in self._kicked):
             return
-        for database, is_optional in self._databases_to_transfer(view).items():
-            self.transfers += 1
-            self._optional_transfers[database] += is_optional
-            with mark_transfer(is_outside_action=not self._is_step_acting):
-                request_transfer(self.inner, view, database)
-            if database in self._kicked:
-                return  # The view no longer shows whether this database's membership is settled.
+        if not (databases := self._databases_to_transfer(view)):
+            return
+        # Make one transfer for each poll, because it outdates the view. sb moves first, unless a pod is waiting for nb.
+        is_required = Database.NB in databases and nb_leader.is_start_blocked(view)
+        database = Database.SB if Database.SB in databases and not is_required else Database.NB
+        self.transfers += 1
+        self._optional_transfers[database] += databases[database]
+        with mark_transfer(is_outside_action=not self._is_step_acting):
+            request_transfer(self.inner, view, database, is_required=is_required)
 
 
 def _has_established_leader(view: ClusterView, database: Database) -> bool:

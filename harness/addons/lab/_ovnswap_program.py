@@ -153,6 +153,7 @@ async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check
     view = cluster.view()
     if members := select_members(view, resolve_nodes(view, command.names)):
         await clock.within(TRANSFER_TIMEOUT, lambda: node_stop.request_transfers(cluster, members))
+        await clock.sleep(node_stop.find_checker_delay(view, members))
         await clock.within(node_stop.SETTLE_TIMEOUT, lambda: node_stop.has_settled(cluster.view(), members))
     checks = node_stop.check_stop_once(cluster, command.names, accept_stall="--accept-stall" in command.flags)
     return [*checks, node_stop.check_leaders(cluster.view(), members)] if members else checks

@@ -38,8 +38,9 @@ from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
 from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, RunCommand, SetAside, Step
-from harness.procedures.steps.command_lines import find_leader_pod_name, in_pod, transfer_leadership
-from harness.report._check_commands import move_leader_off
+from harness.procedures.steps._transfer import can_transfer
+from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
+from harness.report._guarded_commands import move_leader_off
 from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
@@ -271,10 +272,15 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
     """
     lines = []
     for database, host in nb_leader.unlisted_leaders(view).items():
+        is_required = database is Database.NB and nb_leader.is_start_blocked(view)
+        if not (is_required or can_transfer(view, database)):
+            continue
         node = clean(view.name_at(host))
         problem = f"{node} is the {database} leader, but a pod that needs it lacks {host} in NODE_IPS"
         command = transfer_leadership(view, find_leader_pod_name(view, database), database)
         lines += [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
+        if pause := await_checker(view):  # The next transfer is only safe after another health check.
+            return [*lines, *(f"    {clean(command)}" for command in pause)]
     return lines
 
 
@@ -287,7 +293,7 @@ def _northd_handover_lines(step: Step, view: ClusterView) -> list[str]:
         return []
     _, incomplete = _northd_lock.partition_pods(view)
     script = _northd_lock.build_northd_script(*_northd_lock.REQUEUE)
-    commands = [move_leader_off(view, [victim.node], Database.SB)]
+    commands = [transfer] if (transfer := move_leader_off(view, [victim.node], Database.SB)) else []
     commands += [in_pod(view, pod.name, f"sh -c {word(script)}") for pod in incomplete]
     heading = "  FIRST:     the active ovn-northd may not list the next leader of nb. Hand its lock to an updated pod:"
     return [heading, *(f"    {clean(command)}" for command in commands)]

@@ -141,6 +141,13 @@ class NorthdConnections:
         }
         return min(ranks, key=ranks.__getitem__, default=None)
 
+    def is_connected(self, container: SimulatedContainer, database: Database) -> bool:
+        """Return whether the instance has a connection to ``database``. It may not have noticed a silent server yet."""
+        if container not in self._sessions:
+            return False
+        nb, sb = self._sessions[container]
+        return (nb if database is Database.NB else sb).server is not None
+
     def set_paused(self, container: SimulatedContainer, now: float, *, is_paused: bool) -> None:
         """Withdraw or repeat an instance's request for the lock. A paused instance keeps its connections."""
         if container.is_northd_paused and not is_paused and container in self._sessions:

@@ -250,7 +250,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
 
     def control_northd(self, node: str, *commands: str) -> Reply:
         replies = [self._northd.control(self._machine(node), command) for command in commands]
-        return replies[-1]
+        return Reply(replies[-1].code, "\n".join(reply.text for reply in replies if reply.text))
 
     def backup(self, database: Database, via: str) -> Reply:
         server = self._machine(via).server(database)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from fake_raft import Process
 from harness.cluster import Database
-from harness.cluster._northd_lock import ACTIVE_STATUS
+from harness.cluster._northd_lock import ACTIVE_STATUS, NOT_CONNECTED
 from harness.executor import Reply
 from harness.executors.sim._northd_connections import NorthdConnections
 from harness.executors.sim.container_runtime import SimulatedRuntime
@@ -72,7 +72,7 @@ class Northd:
         return self._holder
 
     def control(self, machine: SimulatedMachine, command: str) -> Reply:
-        """Run the control command ``status``, ``pause`` or ``resume`` on the instance on ``machine``."""
+        """Run a control command, such as ``status`` or ``pause``, on the instance on ``machine``."""
         running = (item for item in self._machines.containers.values() if item.northd and not item.has_exited)
         container = next((item for item in running if item.machine is machine), None)
         if container is None or container.is_paused:
@@ -83,6 +83,9 @@ class Northd:
             case "status":
                 is_active = self._connections.find_holder(self._holder) is container
                 return Reply(0, ACTIVE_STATUS if is_active else "Status: standby")
+            case "nb-connection-status" | "sb-connection-status":
+                is_connected = self._connections.is_connected(container, Database(command[:2]))
+                return Reply(0, "connected" if is_connected else NOT_CONNECTED)
             case "pause" | "resume":
                 self._connections.set_paused(container, self._clock.now(), is_paused=command == "pause")
                 self._holder = self._connections.find_holder(self._holder)

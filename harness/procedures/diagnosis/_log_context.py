@@ -7,7 +7,8 @@ import re
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster._acceptance import RECENT_ERROR
 from harness.cluster._evidence import Evidence
-from harness.cluster._log_lines import CERTIFICATE_EXPIRED, Message, Severity, Subject
+from harness.cluster._log_lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
+from harness.cluster.addresses import host_of
 from harness.cluster.kube_objects import canonical_address
 
 _ACCEPTED = "accepted with --accept-finding"
@@ -30,7 +31,21 @@ def _rate(view: ClusterView, item: Evidence) -> Message:
         return message._replace(severity=min(message.severity, Severity.WARNING), meaning=meaning, finding_id="")
     if message.finding_id == CERTIFICATE_EXPIRED and _are_chains_verified(view):
         return message._replace(meaning="the certificates are valid now, so check the nodes' clocks", finding_id="")
+    if message.meaning == SECOND_LEADER and _is_one_cluster(view):
+        meaning = "leadership moved while the leader checker was polling; all members are in one cluster now"
+        return message._replace(severity=min(message.severity, Severity.WARNING), meaning=meaning, finding_id="")
     return message
+
+
+def _is_one_cluster(view: ClusterView) -> bool:
+    """Return whether each database has one leader, and every address in NODE_IPS reports that leader's cluster ID."""
+    for database in DATABASES:
+        statuses = [status for _, status in view.statuses(database)]
+        has_all_statuses = {host_of(status.address) for status in statuses}.issuperset(view.node_ips)
+        cluster_ids = {status.cluster_id for status in statuses}
+        if not has_all_statuses or len(cluster_ids) != 1 or len(view.leaders(database)) != 1:
+            return False
+    return True
 
 
 def _is_caused_by_client(view: ClusterView, message: Message) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
 from harness.cluster._copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
@@ -94,6 +95,14 @@ def transfer_leadership(view: ClusterView, pod: str, database: Database) -> str:
     safe to run on any server.
     """
     return in_pod(view, pod, f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership")
+
+
+def await_checker(view: ClusterView) -> tuple[str, ...]:
+    """Return the pause that must follow a transfer if the leader checker can end the former leader's container."""
+    if not can_transfer_stop_leader(view):
+        return ()
+    reason = "Kube-OVN's leader checker may restart a former leader"
+    return (with_comment(f"sleep {CHECKER_ROUND}", reason, CommentKind.REMARK),)
 
 
 def restart_command(view: ClusterView, pod: str, kept_databases: Sequence[Database]) -> str:
@@ -235,7 +244,9 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
             commands.append(set_deletion_cost(view, victim.name, rollout_order.DELETE_FIRST_COST))
         commands += [transfer_leadership(view, victim.name, database) for database in DATABASES]
     transfer = _transfer_from_unlisted(view) if node is not None else ""
-    commands += [transfer] if transfer else []
+    # Where a transfer can stop the leader, only the guarded commands make this one, because they check quorum first.
+    if transfer and not can_transfer_stop_leader(view):
+        commands.append(transfer)
     resume, pause = rollout_command(view, "resume", CENTRAL), rollout_command(view, "pause", CENTRAL)
     if new_node and node is not None:
         return (*commands, tag(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}", PodDeletion()))

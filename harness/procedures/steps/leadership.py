@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 from dataclasses import dataclass
-from itertools import cycle
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
+from harness.cluster._transfer_risk import can_transfer_stop_leader
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
-from harness.errors import Inconclusive
-from harness.executor import Executor, WaitTimeout
+from harness.executor import Executor
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps._northd_handover import hand_over_northd_lock
+from harness.procedures.steps._northd_handover import hand_over_before_stop
+from harness.procedures.steps._polling import poll_for
+from harness.procedures.steps._transfer import request_transfer
 from harness.procedures.steps.base import Goal, Problem
 
 SETTLE_TIMEOUT = 120.0
@@ -61,61 +61,64 @@ def are_leaders_split(hosts: Collection[str], isolated_hosts: tuple[str, ...]) -
     return len(isolated_hosts) == 2 and set(hosts) == set(isolated_hosts)
 
 
-def request_transfer(executor: Executor, view: ClusterView, database: Database) -> None:
-    """Ask the leader of ``database`` to transfer leadership.
+_MAX_TRANSFERS = 16
+"""The maximum number of transfers before one member stops.
 
-    A lost response is ignored, because callers check the result and try again.
-    """
-    if (leader := view.leader(database)) is not None:
-        with suppress(Inconclusive):
-            executor.move_leadership(database, leader[0])
+With three members, each transfer has an even chance to choose the only suitable successor. OVS 3.1 before 3.1.5 always
+chooses the same one, so the attempts must end.
+"""
 
-
-_MAX_TIED_TRANSFERS = 4
-"""The maximum number of attempts to move a leader off all tied pods. OVSDB may keep choosing among them."""
+_MAX_OPTIONAL_TRANSFERS = 4
+"""The number of transfers after which a leader may stay on a member that is only likely to cause a stall."""
 
 _NORTHD_RECONNECT_TIME = 3.5
-"""The seconds between those attempts. An ovn-northd that has not reconnected in between doubles its back-off."""
+"""The seconds between two transfers of a database. An ovn-northd that has not reconnected doubles its back-off."""
 
 
-def _move_leader_off(
-    executor: Executor, database: Database, node: str, tied_nodes: Collection[str], timeout: float
-) -> None:
-    """Move the leadership of ``database`` off ``node``, and off ``tied_nodes`` if a few transfers achieve that."""
-    transfers, next_transfer_at = 0, executor.now()
+def _find_avoided_hosts(view: ClusterView, tied_nodes: Collection[str]) -> set[str]:
+    """Return the hosts that should not lead while a member restarts, unless no other member is left."""
+    avoided = {node.address for node in view.nodes if node.name in tied_nodes}
+    live = health.live_hosts(view, Database.NB)
+    complete, _ = _northd_lock.partition_pods(view)
+    if not complete:
+        # Only the outdated pods list the old node, and none of them could follow the other leader to the new node.
+        avoided |= live.difference(view.node_ips)
+    return avoided if live - avoided else set()
 
-    def has_moved() -> bool:
-        nonlocal transfers, next_transfer_at
+
+def _select_transfer(
+    view: ClusterView, stopping: Collection[str], avoided: Collection[str], isolated_hosts: tuple[str, ...]
+) -> Database | None:
+    """Return the next database whose leadership has to move before the members at ``stopping`` stop, or None."""
+    leaders = find_leader_hosts(view)
+    # sb moves first, because its new leader grants ovn-northd's lock again, which would undo a handover for nb.
+    for database in (Database.SB, Database.NB):
+        if leaders[database] in stopping or leaders[database] in avoided:
+            return database
+    if nb_leader.prevents_start(view, stopping):
+        return Database.NB
+    if are_leaders_split(leaders.values(), isolated_hosts):
+        # The old node gives up its database, because it has to do so before it is removed anyway.
+        return Database.SB if leaders[Database.NB] in view.node_ips else Database.NB
+    return None
+
+
+def _await_leaders(executor: Executor, timeout: float) -> ClusterView | None:
+    """Return a view in which both databases have a leader, or None after ``timeout`` seconds."""
+    for _ in poll_for(executor, timeout):
+        if len(find_leader_hosts(view := executor.view())) == len(DATABASES):
+            return view
+    return None
+
+
+def _await_former_leader(executor: Executor, node: str) -> None:
+    """Wait until the member on ``node`` is back, if its transfer has made the leader checker end its container."""
+    for _ in poll_for(executor, SETTLE_TIMEOUT):
         view = executor.view()
-        if (leader := view.leader(database)) is None:
-            return False
-        is_avoided = leader[0] in tied_nodes and transfers < _MAX_TIED_TRANSFERS
-        if leader[0] != node and not is_avoided:
-            return True
-        if executor.now() >= next_transfer_at:
-            request_transfer(executor, view, database)
-            transfers, next_transfer_at = transfers + 1, executor.now() + _NORTHD_RECONNECT_TIME
-        return False
-
-    with suppress(WaitTimeout):
-        executor.wait(has_moved, timeout, f"the leadership of {database} to move away from {node}")
-
-
-def _transfer_with_handover(executor: Executor, node: str, tied_nodes: Collection[str], timeout: float) -> bool:
-    """Move both leaders off ``node`` if some pods do not list the new node yet. Return whether that was done.
-
-    OVSDB may choose the new node as the next leader of nb. An active ovn-northd that does not list it would keep the
-    lock and back off, so the lock is handed over before nb moves. sb moves first, because its new leader grants the
-    lock again.
-    """
-    if not _northd_lock.is_handover_needed(executor.view(), (node, *tied_nodes)):
-        return False
-    _move_leader_off(executor, Database.SB, node, tied_nodes, timeout)
-    if not hand_over_northd_lock(executor):
-        return False
-    _move_leader_off(executor, Database.NB, node, tied_nodes, timeout)
-    leaders = map(executor.view().leader, DATABASES)
-    return all(leader is not None and leader[0] != node for leader in leaders)
+        if (pod := view.central_pod(node)) is None or pod.terminating:
+            return
+        if pod.ready and all(pod.address in health.live_hosts(view, database) for database in DATABASES):
+            return
 
 
 def transfer_leadership_away(
@@ -125,41 +128,46 @@ def transfer_leadership_away(
     timeout: float = TRANSFER_TIMEOUT,
     *,
     tied_nodes: Collection[str] = (),
+    is_required: bool = False,
 ) -> None:
-    """Transfer leadership away from the server on ``node`` before it stops.
+    """Move both leaders and ovn-northd's lock away from the member on ``node`` before it stops.
 
-    OVSDB chooses the new leader, so repeat the transfer until two further conditions hold. The two hosts in
-    ``isolated_hosts`` must not lead one database each (see :func:`are_leaders_split`), and the pods that need the
-    leader of nb must list it (see :func:`harness.cluster.nb_leader.unlisted_leader`).
+    OVSDB chooses each new leader, so the transfers are repeated until these conditions also hold:
 
-    If ovn-northd's lock can be handed to a pod that lists every member, any other member may lead. The leaders then
-    also avoid ``tied_nodes``, whose pods Kubernetes may delete instead of the pod on ``node``.
+    * The next pod can start (see :func:`harness.cluster.nb_leader.prevents_start`).
+    * The two hosts in ``isolated_hosts`` do not lead one database each (see :func:`are_leaders_split`).
+    * No leader is on ``tied_nodes``, whose pods Kubernetes may delete instead. This gets only a few attempts.
 
-    A timeout is ignored, because stopping a server that is still the leader only delays writes by one election
-    timeout.
+    All transfers happen while the member still runs, because the cluster may not tolerate a failure afterwards.
+    ``timeout`` limits the wait for each election. A failure is ignored, because stopping a server that is still the
+    leader only delays writes by one election timeout. See :func:`request_transfer` for ``is_required``.
     """
-    alternating = cycle(isolated_hosts)  # Alternate, because the same server could regain leadership repeatedly.
-
-    def try_transfer() -> bool:
-        view = executor.view()
-        leaders = find_leader_hosts(view)
-        leaving = {candidate.address for candidate in view.nodes if candidate.name == node}
-        must_transfer = leaving | (
-            {next(alternating)} if are_leaders_split(leaders.values(), isolated_hosts) else set()
-        )
-        for database, host in leaders.items():
-            if host in must_transfer or (database is Database.NB and nb_leader.unlisted_leader(view, stopping=leaving)):
-                request_transfer(executor, view, database)
-        after = find_leader_hosts(now := executor.view())
-        has_leaders = len(after) == len(DATABASES) and nb_leader.unlisted_leader(now, stopping=leaving) is None
-        return (
-            has_leaders and leaving.isdisjoint(after.values()) and not are_leaders_split(after.values(), isolated_hosts)
-        )
-
-    if node is None or _transfer_with_handover(executor, node, tied_nodes, timeout):
+    if node is None:
         return
-    with suppress(WaitTimeout):
-        executor.wait(try_transfer, timeout, f"leadership to move away from {node}")
+    next_transfer_at = dict.fromkeys(DATABASES, executor.now())
+    for attempt in range(_MAX_TRANSFERS):
+        if (view := _await_leaders(executor, timeout)) is None:
+            return
+        stopping = {candidate.address for candidate in view.nodes if candidate.name == node}
+        is_early = attempt < _MAX_OPTIONAL_TRANSFERS
+        avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if is_early else set()
+        database = _select_transfer(view, stopping, avoided, isolated_hosts)
+        if database is None:
+            if hand_over_before_stop(executor, (node, *tied_nodes)) or hand_over_before_stop(executor, (node,)):
+                return
+            if nb_leader.unlisted_leader(view, stopping) is None:
+                return
+            database = Database.NB  # The lock cannot follow the leader, so the leader has to move instead.
+        if (delay := next_transfer_at[database] - executor.now()) > 0:
+            executor.sleep(delay)
+        next_transfer_at[database] = executor.now() + _NORTHD_RECONNECT_TIME
+        former_leader = view.name_at(find_leader_hosts(view)[database])
+        was_healthy = not health.all_problems(view)
+        if not request_transfer(executor, view, database, is_required=is_required):
+            break
+        if was_healthy and can_transfer_stop_leader(view):
+            _await_former_leader(executor, former_leader)
+    hand_over_before_stop(executor, (node,))
 
 
 @dataclass(frozen=True)
@@ -185,7 +193,8 @@ class KeepTogether(Goal):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod for pod in view.pods_of(CENTRAL) if pod.address == self.newcomer), None)
         name = pod.name if pod is not None else lines.placeholder("NEW POD")
-        return tuple(lines.transfer_leadership(view, name, database) for database in DATABASES)
+        transfers = (lines.transfer_leadership(view, name, database) for database in DATABASES)
+        return (*transfers, *lines.await_checker(view))
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         self.tend(executor, view)
@@ -193,9 +202,9 @@ class KeepTogether(Goal):
     def tend(self, executor: Executor, view: ClusterView) -> None:
         leaders = find_leader_hosts(view)
         if are_leaders_split(leaders.values(), (self.leaver, self.newcomer)):
-            request_transfer(
-                executor, view, next(database for database, host in leaders.items() if host == self.newcomer)
-            )
+            database = next(database for database, host in leaders.items() if host == self.newcomer)
+            # Two members never tolerate a failure, so waiting would not make the transfer any safer.
+            request_transfer(executor, view, database, is_required=len(health.all_member_hosts(view)) < 3)
 
     def pending(self, view: ClusterView) -> str | None:
         leaders = find_leader_hosts(view)

@@ -10,6 +10,7 @@ from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps._northd_handover import follow_leaders
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
@@ -207,7 +208,8 @@ class Remove(Removal, Goal):
             # Once this server has left nb, no ovn-northd can reach both leaders if it still leads sb. Without a
             # transfer, sb would receive no updates until the next step, which an operator may start much later.
             request_transfer(executor, view, Database.SB)
-            if self.blocked(executor.view()) is not None:  # A member has failed during the transfer.
+            view = executor.view()  # The transfer may have moved nb too, or a member may have failed meanwhile.
+            if self.blocked(view) is not None or (leader := view.leader(self.database)) is None:
                 return self._act_when_healthy(executor)
         try:
             reply = executor.kick(self.database, leader[0], self.full_sid(executor, view, leader[0], entry))
@@ -274,8 +276,9 @@ class Remove(Removal, Goal):
         lists = [
             nb_leader.node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address != self.address
         ]
-        if any(leaders[Database.SB] in listed and leaders[Database.NB] not in listed for listed in lists):
-            request_transfer(executor, view, Database.NB)
+        is_unlisted = any(leaders[Database.SB] in listed and leaders[Database.NB] not in listed for listed in lists)
+        if is_unlisted and not request_transfer(executor, view, Database.NB):
+            follow_leaders(executor, view)
 
 
 @dataclass(frozen=True)

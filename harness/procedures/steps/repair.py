@@ -370,7 +370,7 @@ class SetAside(Step):
         # a transfer may elect another such host.
         for db in self._required_databases * 2 if allowed is not None else ():
             if (leader := executor.view().leader(db)) is not None and host_of(leader[1].address) not in (allowed or ()):
-                transfer_leadership_away(executor, leader[0])
+                transfer_leadership_away(executor, leader[0], is_required=True)
         if allowed is not None and not allowed.issuperset(
             map(find_leader_hosts(executor.view()).get, self._required_databases)
         ):

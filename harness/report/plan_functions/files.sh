@@ -45,7 +45,7 @@ would_found() (
     for list in $new $own; do
       case $list, in "$1",*) ;; *) continue ;; esac
       case ${list#"$1"}, in *",$at,"*) continue ;; esac
-      transfer_leadership "$db" "$leader"
+      transfer_leadership "$db" "$leader" required
       query_failed "$1 would not find the $db leader $leader in its NODE_IPS"
     done
   done

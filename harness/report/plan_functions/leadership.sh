@@ -1,21 +1,19 @@
 # Transfer leadership, so that pods and clients can reach both leaders.
 
-transfer_leadership() {
-  k exec "$(pod_on "$2")" -c ovn-central -- ovn-appctl \
-    -t "/var/run/ovn/ovn$1_db.ctl" cluster/failure-test transfer-leadership \
-    >/dev/null 2>&1
-}
-
 # keep_together: the old and the new node cannot reach each other. If each leads
 # one database, transfer leadership away from the new node.
 keep_together() (
   [ -n "$leaving" ] && [ -n "$joining" ] || exit 0
   nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
   case "$nb $sb" in
-    "$leaving $joining") transfer_leadership sb "$joining" ;;
-    "$joining $leaving") transfer_leadership nb "$joining" ;;
+    "$leaving $joining") db=sb ;;
+    "$joining $leaving") db=nb ;;
     *) exit 0 ;;
   esac
+  # Two members never tolerate a failure, so waiting would not be any safer.
+  required=required
+  [ "$(ask nb | read_raft members | wc -l)" -lt 3 ] || required=''
+  transfer_leadership "$db" "$joining" "$required"
   echo "the two leaders are on $leaving and $joining, which cannot connect"
 )
 
@@ -24,9 +22,9 @@ keep_together() (
 # Deployment's NODE_IPS. The leader must be in the NODE_IPS of the next pod, and
 # of every running pod that lists SB_IP. Starting pods take precedence. Running
 # pods do not count while a server is stopping, because it could become the
-# leader. The pod on $victim_node is about to be deleted, and is ignored.
+# leader.
 unlisted_nodes() {
-  echo "$1" | awk -F'|' -v new="$2" -v sb="$3" -v victim="$victim_node" '
+  echo "$1" | awk -F'|' -v new="$2" -v sb="$3" '
     function has(list, ip) { return index("," list ",", "," ip ",") }
     function report(count,  node, i, missing, out, listed) {
       for (node in ready) {
@@ -37,7 +35,6 @@ unlisted_nodes() {
       if (listed) print out
       return listed
     }
-    victim != "" && $2 == victim { next }
     $7 == "" && $5 == "True" { ready[$2] = $3 }
     $7 == "" && $5 == "True" && (sb == "" || has($8, sb)) { running[$2] = $8 }
     $7 != "" && $5 == "True" { stopping[$2] = 1 }
@@ -51,16 +48,30 @@ unlisted_nodes() {
     }'
 }
 
-# can_postpone_transfer ROWS IPS LEADER_IP: succeed if a pod is starting, while
-# IPS, all starting pods and the active ovn-northd list the leader of nb. OVSDB
-# could choose a server that is down, and nb would then wait for an election.
+# can_postpone_transfer ROWS IPS LEADER_IP: succeed if IPS, all starting pods
+# and the active ovn-northd list the leader of nb, and a transfer could do harm.
+# OVSDB could choose a server that is down. If no pod lists every member, it
+# could also choose one that no connected ovn-northd lists.
 can_postpone_transfer() (
-  listing=$(echo "$1" | awk -F'|' -v new="$2" -v ip="$3" '
-    function has(list) { return index("," list ",", "," ip ",") }
-    $7 == "" && $5 == "True" && has($8) { out = out " " $1 }
-    $7 == "" && $5 != "True" { if (has($8)) starting++; else blocked++ }
-    END { if (starting && blocked == 0 && has(new)) print out }')
-  northd_status "$listing" | grep -q active
+  case ,$2, in *",$3,"*) ;; *) exit 1 ;; esac
+  [ -z "$(blocked_pods "$1" "$3")" ] || exit
+  echo "$1" | awk -F'|' '$7 == "" && $5 != "True"' | grep -q . ||
+    [ -z "$(pods_listing yes "$(ready_ips)")" ] || exit
+  why=$(hand_over_northd leaders) && [ -z "$why" ]
+)
+
+# blocked_pods ROWS LEADER_IP: print the starting pods that do not list it.
+blocked_pods() {
+  echo "$1" | awk -F'|' -v ip="$2" '
+    function has(address) { return index("," $8 ",", "," address ",") }
+    $7 == "" && $5 != "True" && has($3) && has(ip) == 0 { print $1 }'
+}
+
+# is_leader_required: succeed if a pod only starts if it lists the leader of nb.
+is_leader_required() (
+  variable='{.spec.template.spec.containers[*]'
+  variable="$variable.env[?(@.name==\"OVN_VERSION_COMPATIBILITY\")]"
+  [ -n "$(central "$variable.value}$variable.valueFrom}")" ]
 )
 
 # keep_nb_listed: keep the leader of nb where the pods find it. Otherwise
@@ -78,30 +89,54 @@ keep_nb_listed() (
   sb_ip=$(address_of "$(ask sb | read_raft leader)")
   unlisted=$(unlisted_nodes "$rows" "$new" "${sb_ip:-none}")
   case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
-  can_postpone_transfer "$rows" "$new" "$(address_of "$leader")" && exit 0
-  transfer_leadership nb "$leader"
+  at=$(address_of "$leader") required=''
+  can_postpone_transfer "$rows" "$new" "$at" && exit 0
+  # The cluster tolerates a failure again only after a blocked pod has started.
+  [ -n "$(blocked_pods "$rows" "$at")" ] && is_leader_required &&
+    required=required
+  if ! transfer_leadership nb "$leader" "$required"; then
+    hand_over_northd leaders >/dev/null  # The leader stays, so move the lock.
+    exit 0
+  fi
   query_failed "nb leader $leader is not in NODE_IPS of every pod"
 )
 
-# leads NODE: request a transfer of each database that NODE leads, and print it.
-leads() (
-  for db in nb sb; do
-    [ "$(ask "$db" | read_raft leader)" = "$1" ] || continue
-    transfer_leadership "$db" "$1"
-    echo "$1 is still the $db leader"
-  done
+# not_back NODE: print a reason to wait until the pod on NODE is Ready and nb
+# has no member on NODE that is down.
+not_back() (
+  pods | awk -F'|' -v node="$1" \
+    '$2 == node && $7 == "" && $5 != "True" { print $1 " is not Ready" }'
+  member_states nb | grep -Fx "$(address_of "$1") down" || true
 )
 
-# move_leaders NODE: try for 20 seconds to move leadership away from NODE. This
-# is optional, because it only saves the clients from waiting for an election.
-# If the successor is not listed, pass the leadership of nb on only once. OVSDB
-# may return it to NODE every time, and await_new_pod tries again.
+# leader_among NODES: if one of the NODES leads a database, make one transfer and
+# print why. sb moves first, because its new leader grants ovn-northd's lock
+# again. Give up if the transfer could cost quorum.
+leader_among() (
+  for db in sb nb; do
+    leader=$(ask "$db" | read_raft leader)
+    [ -n "$leader" ] || query_failed "$db has no leader"
+    case " $1 " in *" $leader "*) break ;; esac
+    [ "$db" = sb ] && continue
+    # The next pod may need the leader of nb in its NODE_IPS to start.
+    is_leader_required || exit 0
+    case ,$(ips), in *",$(address_of "$leader"),"*) exit 0 ;; esac
+  done
+  was_down=$(not_back "$leader")
+  transfer_leadership "$db" "$leader" || give_up 'a transfer could cost quorum'
+  [ -n "$was_down" ] || try_for 120 not_back "$leader"
+  echo "$leader was the $db leader"
+)
+
+# move_leaders NODE [TIED]: move both leaders and ovn-northd's lock off NODE,
+# while its server still runs. The TIED nodes are avoided too, if a few transfers
+# achieve that. A failure only costs the clients one election.
 move_leaders() (
-  victim_node=$1
-  until_so 20 'a leadership transfer' leads "$1" && {
-    keep_nb_listed >/dev/null ||
-      { sleep 3; until_so 20 'a leadership transfer' leads "$1"; }
-  } || say '  Continuing without the transfer, so writes may pause briefly.'
+  [ -z "$2" ] || try_for 12 leader_among "$1 $2"
+  until_so 48 'a leadership transfer' leader_among "$1" 2>/dev/null ||
+    say '  Continuing without the transfer, so writes may pause briefly.'
+  until_so 45 ovn-northd hand_over_northd leaders "$1 $2" 2>/dev/null ||
+    try_for 45 hand_over_northd leaders "$1"
 )
 
 # keep_sb_listed: keep the leader of sb where every ovn-northd finds it. An
@@ -133,13 +168,13 @@ keep_sb_listed() (
   leader=$(echo "$replies" | read_raft leader)
   [ -n "$leader" ] || exit 0
   case $unlisted in *" $leader "*) ;; *) exit 0 ;; esac
-  echo "sb leader $leader is not in NODE_IPS of every pod"
+  why="sb leader $leader is not in NODE_IPS of every pod"
   # OVSDB could choose a terminating server, or drop a membership change.
   echo "$replies" | awk '
     $1 == "@" { is_terminating = NF > 3 }
     /^(Adding|Removing) server/ || (is_terminating && /^Role:/) { exit 1 }' ||
-    exit 0
-  transfer_leadership sb "$leader"
+    query_failed "$why"
+  ! transfer_leadership sb "$leader" || echo "$why"
 )
 
 unlisted_leaders() {
@@ -150,83 +185,6 @@ unlisted_leaders() {
 # list_leaders: move both leaders to members that every pod lists. The number of
 # attempts is limited, because older OVS always chooses the same successor.
 list_leaders() { try_for 15 unlisted_leaders; }
-
-# pods_by_list complete|incomplete: print the Ready pods whose NODE_IPS lists
-# every Ready pod, or those whose NODE_IPS does not. Print nothing while the old
-# node's pod is Ready, because the leaders are kept off that node instead.
-pods_by_list() (
-  rows=$(pods) && new=$(ips) || exit
-  echo "$rows" | awk -F'|' -v kind="$1" -v new="$new" '
-    function has(list, ip) { return index("," list ",", "," ip ",") }
-    $7 == "" && $5 == "True" { name[++n] = $1; address[n] = $3; list[n] = $8 }
-    END {
-      for (i = 1; i <= n; i++) if (has(new, address[i]) == 0) exit
-      for (i = 1; i <= n; i++) {
-        actual = "complete"
-        for (j = 1; j <= n; j++)
-          if (has(list[i], address[j]) == 0) actual = "incomplete"
-        if (actual == kind) print name[i]
-      }
-    }'
-)
-
-# northd_status PODS: print the status of the ovn-northd in each of the PODS.
-northd_status() (
-  for pod in $1; do
-    k exec "$pod" -c ovn-central -- ovn-appctl -T 5 -t ovn-northd status
-  done 2>/dev/null
-)
-
-# requeue_northd INCOMPLETE COMPLETE: move the ovn-northd of each INCOMPLETE pod
-# to the end of the queue for the lock. Print a reason to retry unless that of a
-# COMPLETE pod is active. The active instance goes last, because every instance
-# that gets the lock recomputes sb. Each pod gets a single exec, so that an
-# interrupted script cannot leave ovn-northd paused.
-requeue_northd() (
-  order='' control='ovn-appctl -T 5 -t ovn-northd'
-  for pod in $1; do
-    case $(northd_status "$pod") in
-      *active*) order="$order $pod" ;;
-      *) order="$pod $order" ;;
-    esac
-  done
-  for pod in $order; do
-    k exec "$pod" -c ovn-central -- sh -c "$control pause; $control resume" \
-      >/dev/null || echo "failed to resume ovn-northd in $pod"
-  done
-  northd_status "$2" | grep -q active || echo 'no updated ovn-northd is active'
-)
-
-# leader_among DB NODES: if one of the NODES leads DB, request a transfer and
-# print why.
-leader_among() (
-  leader=$(ask "$1" | read_raft leader)
-  [ -n "$leader" ] || query_failed "$1 has no leader"
-  case " $2 " in *" $leader "*) ;; *) exit 0 ;; esac
-  transfer_leadership "$1" "$leader"
-  echo "$leader is still the $1 leader"
-)
-
-# move_leader_off DB NODE TIED: move the leadership of DB off NODE, and off the
-# TIED nodes if a few transfers achieve that.
-move_leader_off() {
-  try_for 12 leader_among "$1" "$2 $3"
-  until_so 20 'a leadership transfer' leader_among "$1" "$2" 2>/dev/null
-}
-
-# transfer_with_handover NODE TIED: move both leaders off NODE while some pods
-# lack the new node, or else fail. OVSDB may choose the new node to lead nb, so
-# an ovn-northd that lists it must get the lock before nb moves. sb moves first,
-# because its new leader grants the lock again.
-transfer_with_handover() (
-  incomplete=$(pods_by_list incomplete) && [ -n "$incomplete" ] || exit
-  complete=$(pods_by_list complete) && [ -n "$complete" ] || exit
-  nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
-  case " $1 $2 " in *" $nb "* | *" $sb "*) ;; *) exit 1 ;; esac
-  move_leader_off sb "$1" "$2" && [ -n "$(northd_status "$complete")" ] || exit
-  until_so 20 ovn-northd requeue_northd "$incomplete" "$complete" 2>/dev/null &&
-    move_leader_off nb "$1" "$2"
-)
 
 # unreachable_leaders: transfer each leadership that a write client cannot
 # reach, because its OVN_DB_IPS lacks the leader. Print the transfers.
@@ -243,7 +201,7 @@ unreachable_leaders() (
     at=$(address_of "$leader")
     for list in $lists; do
       case ,$list, in *",$at,"*) continue ;; esac
-      transfer_leadership "$db" "$leader"
+      transfer_leadership "$db" "$leader" required
       echo "a client does not list the $db leader $leader"
       break
     done

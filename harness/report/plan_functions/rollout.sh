@@ -62,7 +62,8 @@ advance_rollout() (
 tied_nodes() (
   has_deletion_cost && exit 0
   since=$(echo "$2" | awk -F'|' -v node="$1" '$2 == node { print $6 }')
-  echo "$2" | awk -F'|' -v since="$since" '$6 == since { printf "%s ", $2 }'
+  echo "$2" | awk -F'|' -v node="$1" -v since="$since" \
+    '$2 != node && $6 == since { printf "%s ", $2 }'
 )
 
 # prepare_victim [NODE]: select the outdated pod to delete next, and transfer
@@ -81,8 +82,7 @@ prepare_victim() (
   victim=${victim%%|*}
   list_leaders
   [ -n "$victim" ] || exit 0
-  transfer_with_handover "$victim" "$(tied_nodes "$victim" "$old")" ||
-    move_leaders "$victim"
+  move_leaders "$victim" "$(tied_nodes "$victim" "$old")"
 )
 
 # await_new_pod: wait until the pod that replaced the deleted one is Ready. The

@@ -188,15 +188,17 @@ class _GuidedOperator:
 # -- Measurement --
 
 
-def measure(route: str, scenario: Scenario) -> Damage:
-    """Run one scenario through ``route`` while a client writes."""
+def measure(route: str, scenario: Scenario, spec: ClusterSpec = SPEC, verb: str = "replace") -> Damage:
+    """Run one scenario through ``route`` while a client writes. An addition ignores the scenario's old node."""
     cpu_start = sum(os.times()[:4])
-    with closing(Lab(SPEC, Tape(seed=scenario.seed), since=0.0)) as lab, tempfile.TemporaryDirectory() as folder:
+    with closing(Lab(spec, Tape(seed=scenario.seed), since=0.0)) as lab, tempfile.TemporaryDirectory() as folder:
         lab.sleep(60.0)
         if scenario.other_leads:
             transfer_initial_leadership(lab)
         view = lab.view()
-        plan = build_plan(PlanRequest("guarded", "replace", scenario.old, SPARE), view, lab.files)
+        spare = spec.node_names()[-1]
+        nodes = {"replace": (scenario.old, spare), "remove": (scenario.old,), "add": (spare,)}[verb]
+        plan = build_plan(PlanRequest("guarded", verb, *nodes), view, lab.files)
         assert not plan.refusals, plan.refusals
         client, watch = lab.client(), Watch(lab)
         client.start(sparing=True)

@@ -34,7 +34,7 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster import DATABASES, Database, northd_probe
+from harness.cluster import DATABASES, Database, _northd_lock, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster._switch_ports import SELECT_SWITCHES
@@ -282,7 +282,7 @@ class OvnTools:
         Such targets are ovn-northd, ovn-controller and manually started servers. Return None for any other target.
         """
         if posixpath.basename(target).startswith("ovn-northd"):
-            if args not in (["status"], ["pause"], ["resume"]):
+            if len(args) != 1 or args[0] not in (*_northd_lock.QUERY, *_northd_lock.REQUEUE):
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(args)}: not supported by the lab")
             reply = self._cluster.control_northd(self._machine.name, *args)
             return call.write_lines(reply.text.splitlines()) if reply.ok else call.fail(reply.text)

@@ -1,0 +1,68 @@
+# Make one leadership transfer without risking quorum.
+
+send_transfer() {
+  k exec "$(pod_on "$2")" -c ovn-central -- ovn-appctl \
+    -t "/var/run/ovn/ovn$1_db.ctl" cluster/failure-test transfer-leadership \
+    >/dev/null 2>&1
+}
+
+# can_transfer_stop_leader: succeed if Kube-OVN's leader checker may take the
+# successor for a second leader, and end the former leader's container. It does
+# so from v1.14.21, except since v1.15.22 and v1.16.3. An unknown release counts.
+can_transfer_stop_leader() (
+  image=$(central '{.spec.template.spec.containers[0].image}')
+  echo "${image##*:v}" | awk -F'[.]' '{
+    v = $2 * 1000 + $3
+    exit $1 == "1" && (v < 14021 || (v >= 15022 && v < 16000) || v >= 16003)
+  }'
+)
+
+# keeps_quorum_without NODE: succeed if the Ready pods on the other nodes are a
+# majority of the members of nb and sb.
+keeps_quorum_without() (
+  ready=$(pods | awk -F'|' -v node="$1" \
+    '$7 == "" && $5 == "True" && $2 != node { printf " %s ", $3 }')
+  nb=$(member_states nb) && sb=$(member_states sb) || exit
+  printf '%s\nsb\n%s\n' "$nb" "$sb" | awk -v ready="$ready" '
+    $1 == "sb" { nb_total = total; total = 0; next }
+    { total++ }
+    $2 == "live" && index(ready, " " $1 " ") { if (++live[$1] == 2) count++ }
+    END { exit 2 * count <= nb_total || 2 * count <= total }'
+)
+
+# stale_label NODE: print a reason to wait while the pod on NODE has the leader
+# label of a database that it does not lead. Its checker may still be in a poll.
+stale_label() (
+  for db in nb sb; do
+    k get pod -l "app=ovn-central,ovn-$db-leader=true" -o wide 2>/dev/null |
+      grep -F " $1 " | grep -q ' Running ' || continue
+    [ "$(ask "$db" | read_raft leader)" = "$1" ] ||
+      echo "$1 is still labeled as the $db leader"
+  done
+)
+
+# transfer_leadership DB NODE [required]: move the leadership of DB off NODE.
+# If that can stop NODE's container, fail unless quorum would survive or the
+# transfer is required, and return only after the leader checker's next poll.
+# Both databases then move, because the other one would need an election.
+transfer_leadership() (
+  if ! can_transfer_stop_leader; then
+    [ "$1$3" != nb ] || try_for 12 hand_over_northd members
+    send_transfer "$1" "$2"
+    sleep 1
+    try_for 12 hand_over_northd leaders
+    exit 0
+  fi
+  if [ -z "$3" ]; then
+    [ "$(ask sb | read_raft leader)" = "$2" ] ||
+      try_for 12 hand_over_northd members
+    keeps_quorum_without "$2" || exit
+  fi
+  send_transfer nb "$2"
+  send_transfer sb "$2"
+  for seconds in 1 2 3; do
+    sleep "$seconds"
+    hand_over_northd leaders >/dev/null
+  done
+  try_for 12 stale_label "$2"
+)

@@ -1,0 +1,94 @@
+"""Detect the members that stop during a run although no step stopped them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health, rollout_order
+from harness.procedures.steps import RollNextPod, Step
+
+
+class StopCause(Enum):
+    """The way in which a member stopped. The values appear in JSON output."""
+
+    CONTAINER_RESTARTED = "container-restarted"
+    NODE_NOT_READY = "node-not-ready"
+    POD_DELETED = "pod-deleted"
+
+
+@dataclass(frozen=True, slots=True)
+class UnplannedStop:
+    """A stop of the member on ``node``, which was noticed at the time ``at`` during step number ``step``."""
+
+    node: str
+    pod: str
+    cause: StopCause
+    step: int
+    at: float
+
+
+class StopDetector:
+    """A comparison of each cluster view with the pods that have run a live member of both databases."""
+
+    def __init__(self) -> None:
+        self.stops: list[UnplannedStop] = []
+        self._running: dict[str, Pod] = {}
+        self._previous: ClusterView | None = None
+        self._number = 0
+        self._step: Step | None = None
+
+    def start_step(self, number: int, step: Step) -> None:
+        self._number, self._step = number, step
+
+    def observe(self, view: ClusterView) -> None:
+        pods = {pod.name: pod for pod in view.pods_of(CENTRAL)}
+        for name, before in list(self._running.items()):
+            if _is_kicked(view, before):
+                del self._running[name]  # A kicked server fails its health check, so its pod is expected to restart.
+            elif (cause := _find_stop(view, before, pods.get(name))) is not None:
+                del self._running[name]
+                if cause is not StopCause.POD_DELETED or not self._can_step_delete(before, view):
+                    self.stops.append(UnplannedStop(before.node or "", name, cause, self._number, view.at))
+        for name, pod in pods.items():
+            if name not in self._running and _is_serving(view, pod):
+                self._running[name] = pod
+        self._previous = view
+
+    def _can_step_delete(self, pod: Pod, view: ClusterView) -> bool:
+        """Return whether the current step, or a rollout that an earlier step started, may have deleted ``pod``."""
+        for state in (self._previous, view):
+            central = state.workload(CENTRAL) if state is not None else None
+            if central is None or rollout_order.is_updated(pod, central):
+                continue
+            if not central.paused or isinstance(self._step, RollNextPod):
+                return True
+        if self._step is None or isinstance(self._step, RollNextPod):
+            return False
+        access = self._step.touches()
+        if access is None:  # The step does not declare what it changes.
+            return True
+        _, written = access
+        return f"pods {CENTRAL}" in written
+
+
+def _is_serving(view: ClusterView, pod: Pod) -> bool:
+    node = view.node(pod.node or "")
+    if not (pod.active and pod.ready and node is not None and node.ready):
+        return False
+    return all(pod.address in health.live_hosts(view, database) for database in DATABASES)
+
+
+def _is_kicked(view: ClusterView, pod: Pod) -> bool:
+    led = (database for database in DATABASES if view.leader(database) is not None)
+    return any(pod.address not in health.member_hosts(view, database) for database in led)
+
+
+def _find_stop(view: ClusterView, before: Pod, now: Pod | None) -> StopCause | None:
+    """Return how the pod ``before`` has stopped, or None if it still runs. ``now`` is its state in ``view``."""
+    if now is None or not now.active:
+        return StopCause.POD_DELETED
+    if now.restarts > before.restarts:
+        return StopCause.CONTAINER_RESTARTED
+    node = view.node(now.node or "")
+    return StopCause.NODE_NOT_READY if node is None or not node.ready else None
