@@ -125,18 +125,22 @@ class StartGuard(ExecutorWrapper):
         return {database: is_optional for database, is_optional in databases.items() if database not in unsafe}
 
     def _transfer_if_unlisted(self, view: ClusterView) -> None:
-        # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
-        if not all(nb_leader.is_membership_settled(view, database) for database in self._kicked):
-            return
-        if not (databases := self._databases_to_transfer(view)):
-            return
-        # Make one transfer for each poll, because it outdates the view. sb moves first, unless a pod is waiting for nb.
-        is_required = Database.NB in databases and nb_leader.is_start_blocked(view)
-        database = Database.SB if Database.SB in databases and not is_required else Database.NB
-        self.transfers += 1
-        self._optional_transfers[database] += databases[database]
-        with mark_transfer(is_outside_action=not self._is_step_acting):
-            request_transfer(self.inner, view, database, is_required=is_required)
+        # sb moves first, because its new leader grants ovn-northd's lock again. A pod that waits for nb is more urgent.
+        order = (Database.NB, Database.SB) if nb_leader.is_start_blocked(view) else (Database.SB, Database.NB)
+        databases = self._databases_to_transfer(view)
+        for database in order:
+            if database not in databases:
+                continue
+            # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
+            if not all(nb_leader.is_membership_settled(view, kicked) for kicked in self._kicked):
+                return
+            self.transfers += 1
+            self._optional_transfers[database] += databases[database]
+            is_required = database is Database.NB and nb_leader.is_start_blocked(view)
+            with mark_transfer(is_outside_action=not self._is_step_acting):
+                request_transfer(self.inner, view, database, is_required=is_required)
+            view = self.inner.view()  # The transfer may have moved both leaders, or stopped a member.
+            databases = self._databases_to_transfer(view)
 
 
 def _has_established_leader(view: ClusterView, database: Database) -> bool:

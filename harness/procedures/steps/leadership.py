@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from itertools import cycle
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
@@ -86,21 +87,14 @@ def _find_avoided_hosts(view: ClusterView, tied_nodes: Collection[str]) -> set[s
     return avoided if live - avoided else set()
 
 
-def _select_transfer(
-    view: ClusterView, stopping: Collection[str], avoided: Collection[str], isolated_hosts: tuple[str, ...]
-) -> Database | None:
+def _select_transfer(view: ClusterView, stopping: Collection[str], avoided: Collection[str]) -> Database | None:
     """Return the next database whose leadership has to move before the members at ``stopping`` stop, or None."""
     leaders = find_leader_hosts(view)
     # sb moves first, because its new leader grants ovn-northd's lock again, which would undo a handover for nb.
     for database in (Database.SB, Database.NB):
         if leaders[database] in stopping or leaders[database] in avoided:
             return database
-    if nb_leader.prevents_start(view, stopping):
-        return Database.NB
-    if are_leaders_split(leaders.values(), isolated_hosts):
-        # The old node gives up its database, because it has to do so before it is removed anyway.
-        return Database.SB if leaders[Database.NB] in view.node_ips else Database.NB
-    return None
+    return Database.NB if nb_leader.prevents_start(view, stopping) else None
 
 
 def _await_leaders(executor: Executor, timeout: float) -> ClusterView | None:
@@ -139,35 +133,46 @@ def transfer_leadership_away(
     * No leader is on ``tied_nodes``, whose pods Kubernetes may delete instead. This gets only a few attempts.
 
     All transfers happen while the member still runs, because the cluster may not tolerate a failure afterwards.
-    ``timeout`` limits the wait for each election. A failure is ignored, because stopping a server that is still the
-    leader only delays writes by one election timeout. See :func:`request_transfer` for ``is_required``.
+    They end after ``timeout`` seconds, not counting the waits for the leader checker. A failure is ignored, because
+    stopping a server that is still the leader only delays writes by one election timeout. See
+    :func:`request_transfer` for ``is_required``.
     """
     if node is None:
         return
+    alternating = cycle(isolated_hosts)  # Alternate, because the same server could regain leadership repeatedly.
+    deadline = executor.now() + timeout
     next_transfer_at = dict.fromkeys(DATABASES, executor.now())
     for attempt in range(_MAX_TRANSFERS):
-        if (view := _await_leaders(executor, timeout)) is None:
+        if (view := _await_leaders(executor, deadline - executor.now())) is None:
             return
+        leaders = find_leader_hosts(view)
         stopping = {candidate.address for candidate in view.nodes if candidate.name == node}
-        is_early = attempt < _MAX_OPTIONAL_TRANSFERS
-        avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if is_early else set()
-        database = _select_transfer(view, stopping, avoided, isolated_hosts)
-        if database is None:
-            if hand_over_before_stop(executor, (node, *tied_nodes)) or hand_over_before_stop(executor, (node,)):
-                return
-            if nb_leader.unlisted_leader(view, stopping) is None:
+        avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if attempt < _MAX_OPTIONAL_TRANSFERS else set()
+        if are_leaders_split(leaders.values(), isolated_hosts):
+            avoided.add(next(alternating))
+        if (database := _select_transfer(view, stopping, avoided)) is None:
+            if _move_northd_lock(executor, node, tied_nodes) or nb_leader.unlisted_leader(view, stopping) is None:
                 return
             database = Database.NB  # The lock cannot follow the leader, so the leader has to move instead.
-        if (delay := next_transfer_at[database] - executor.now()) > 0:
+        if (delay := min(next_transfer_at[database], deadline) - executor.now()) > 0:
             executor.sleep(delay)
-        next_transfer_at[database] = executor.now() + _NORTHD_RECONNECT_TIME
-        former_leader = view.name_at(find_leader_hosts(view)[database])
-        was_healthy = not health.all_problems(view)
+        if (started := executor.now()) >= deadline:
+            break
+        next_transfer_at[database] = started + _NORTHD_RECONNECT_TIME
         if not request_transfer(executor, view, database, is_required=is_required):
             break
-        if was_healthy and can_transfer_stop_leader(view):
-            _await_former_leader(executor, former_leader)
-    hand_over_before_stop(executor, (node,))
+        if can_transfer_stop_leader(view):
+            if not health.all_problems(view):
+                _await_former_leader(executor, view.name_at(leaders[database]))
+            deadline += executor.now() - started
+    _move_northd_lock(executor, node, tied_nodes)
+
+
+def _move_northd_lock(executor: Executor, node: str, tied_nodes: Collection[str]) -> bool:
+    """Move ovn-northd's lock off ``node``, and also off ``tied_nodes`` if possible. Return whether that succeeded."""
+    if tied_nodes and hand_over_before_stop(executor, (node, *tied_nodes)):
+        return True
+    return hand_over_before_stop(executor, (node,))
 
 
 @dataclass(frozen=True)

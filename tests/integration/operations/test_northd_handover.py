@@ -16,7 +16,13 @@ from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.steps import RollNextPod, rollout
-from harness.procedures.steps._northd_handover import can_postpone_nb_transfer, hand_over_northd_lock
+from harness.procedures.steps._northd_handover import (
+    Handover,
+    can_postpone_nb_transfer,
+    follow_leaders,
+    hand_over_before_stop,
+    hand_over_northd_lock,
+)
 from harness.runner import Pace, Runner
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
@@ -91,6 +97,49 @@ def test_handover_keeps_one_northd_active_if_updated_one_cannot_take_lock(lab):
     assert not hand_over_northd_lock(lab)
     assert find_nodes(lab, "paused") == [NEW]
     assert len(find_nodes(lab, "active")) == 1
+
+
+def elect(lab, database, node):
+    servers = {name: lab.machines.require_machine(name).server(database) for name in SPEC.node_names()}
+    servers[scenario.leader(lab, database)].transfer_leadership(servers[node].disk.sid)
+    lab.sleep(2)
+
+
+def test_lock_follows_leader_only_if_active_northd_does_not_list_it(lab):
+    holders = find_nodes(lab, "active")
+    assert follow_leaders(lab, lab.view()) is Handover.DONE
+    assert find_nodes(lab, "active") == holders != [NEW]
+    elect(lab, Database.NB, NEW)
+    assert follow_leaders(lab, lab.view()) is Handover.DONE
+    assert find_nodes(lab, "active") == [NEW]
+
+
+def test_handover_before_stop_waits_until_successor_has_reconnected(lab):
+    """The outdated pods back off while the new node leads nb, so none of them can take over immediately."""
+    elect(lab, Database.NB, NEW)
+    assert hand_over_northd_lock(lab)
+    lab.sleep(30)
+    elect(lab, Database.NB, OUTDATED[0])
+    assert follow_leaders(lab, lab.view(), [NEW]) is Handover.PENDING
+    assert find_nodes(lab, "active") == [NEW]
+    assert hand_over_before_stop(lab, [NEW])
+    (holder,) = find_nodes(lab, "active")
+    assert lab.control_northd(holder, "nb-connection-status").text == "connected"
+    assert holder != NEW
+
+
+@pytest.mark.sampled("northd handover", 3)
+@pytest.mark.parametrize("version_compatibility", ["", "25.03"])
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("members", [3, 4, 5])
+@pytest.mark.parametrize("verb", ["remove", "add"])
+def test_fault_free_removal_and_addition_stall_briefly(verb, members, seed, version_compatibility):
+    spec = ClusterSpec(members, 1, TODAY, version_compatibility=version_compatibility)
+    with closing(SimulatedExecutor(spec, Tape(seed=seed))) as lab:
+        first, *_, spare = spec.node_names()
+        plan = guarded.remove(lab.view(), first) if verb == "remove" else guarded.add(lab.view(), spare)
+        outcome = scenario.swap(lab, plan)
+    assert max(map(outcome.stall, Database)) <= 5
 
 
 def test_handover_is_needed_only_before_leader_stops(lab):

@@ -9,7 +9,8 @@ from importlib.resources import files
 
 import pytest
 
-from harness.cluster._northd_lock import REQUEUE, build_northd_script
+from harness.cluster._northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_northd_script, is_running
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 
@@ -38,7 +39,7 @@ def expose_socket(lab, node):
 
 def test_script_hands_lock_to_chosen_instance(lab):
     directories = {node: expose_socket(lab, node)[0] for node in NODES}
-    functions = (files("harness.report") / "plan_functions" / "leadership.sh").read_text()
+    functions = (files("harness.report") / "plan_functions" / "northd.sh").read_text()
     # This stand-in for kubectl exec takes a run directory as the name of the pod.
     script = f'{functions}\nk() ( export OVN_RUNDIR="$2"; shift 5; "$@" )\nrequeue_northd "$1" "$2"'
     for chosen in NODES:
@@ -59,3 +60,13 @@ def test_busy_northd_is_not_left_paused_if_commands_time_out(lab):
         os.kill(pid, signal.SIGCONT)
     assert result.returncode in (128 + signal.SIGALRM, -signal.SIGALRM)
     assert lab.control_northd(node, "status").text.split()[-1] in ("active", "standby")
+
+
+def test_query_shows_whether_northd_is_connected_to_leaders(lab):
+    def query():
+        return lab.control_northd(NODES[0], *QUERY).text
+
+    lab.wait(lambda: query().split()[-2:] == ["connected", "connected"] and NOT_CONNECTED not in query(), 300, "northd")
+    assert is_running(query())
+    lab.inject(Fault(FaultKind.NODE_DOWN, tuple(NODES[1:])))
+    lab.wait(lambda: NOT_CONNECTED in query() and is_running(query()), 300, "ovn-northd to lose its leaders")

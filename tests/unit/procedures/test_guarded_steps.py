@@ -521,8 +521,8 @@ def test_rollout_step_transfers_leadership_before_resuming_rollout() -> None:
     executor = about_to_roll(leads=(NB, SB))
     run(executor, plan(RollNextPod(1, 3, last=A)))
     assert executor.mutations[:3] == [
-        ("move_leadership", NB, B),
         ("move_leadership", SB, B),
+        ("move_leadership", NB, B),
         ("resume", "ovn-central"),
     ]
 

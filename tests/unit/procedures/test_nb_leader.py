@@ -109,7 +109,8 @@ def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
             requests.append(database)
             return Reply(0, "") if database is Database.SB else self.inner.move_leadership(database, via)
 
-    with Lab("sim").closing(SPEC) as lab:
+    # On this release, the runner does not wait for the leader checker, so the step lasts for more than four attempts.
+    with Lab("sim").closing(replace(SPEC, versions=replace(TODAY, kube_ovn="v1.16.3"))) as lab:
         plan = until_first_roll(lab)
         Runner(lab, replace(plan, steps=plan.steps[:-3])).run()
         Runner(IgnoresTransfers(lab), replace(plan, steps=plan.steps[-1:])).run()

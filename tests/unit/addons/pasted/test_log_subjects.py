@@ -5,16 +5,22 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from contextlib import closing
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness import ClusterSpec, create_cluster
 from harness.cluster._certificates import parse_bundle_digest, parse_chain_check
 from harness.cluster._log_lines import Severity, add_handshake_peers, parse_log_line
+from harness.cluster.spec import TODAY
 from harness.errors import ExitCode
+from harness.procedures.diagnosis._log_context import _rate
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, PODS, SB, pod_object
 
@@ -193,3 +199,16 @@ def test_parsers_accept_any_text(parts: list[str]) -> None:
     chain = parse_chain_check("\n".join(parts), "", "", is_future=False)
     assert chain is None or chain.error
     assert parse_bundle_digest("\n".join(parts)) == ""
+
+
+@pytest.mark.parametrize("has_all_statuses", [True, False])
+def test_second_leader_in_checker_log_blocks_only_if_statuses_cannot_rule_out_split(has_all_statuses: bool) -> None:
+    with closing(create_cluster("sim", ClusterSpec(versions=TODAY))) as lab:
+        view = lab.view()
+    line = f"{ago(15)} F0209 08:29:45.1 1 ovn.go:452] found another ovn-sb leader at 172.18.0.4, exiting process"
+    message = parse_log_line(line)
+    assert message.severity is Severity.ERROR
+    reports = view.reports if has_all_statuses else view.reports[:-1]
+    rated = _rate(replace(view, reports=reports), SimpleNamespace(message=message, is_recent=True))
+    expected = (Severity.WARNING, "") if has_all_statuses else (Severity.ERROR, "second-cluster")
+    assert (rated.severity, rated.finding_id) == expected
