@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader
 from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import parse_release
 
@@ -43,3 +43,27 @@ def is_transfer_safe(view: ClusterView, hosts: Collection[str]) -> bool:
         reliable &= health.live_hosts(view, database)
     remaining = reliable.difference(hosts)
     return all(len(remaining) >= health.majority(len(health.members(view, database))) for database in DATABASES)
+
+
+def _find_unusable_leaders(view: ClusterView, pod: Pod | None) -> frozenset[str]:
+    """Return the live members that would keep the container of ``pod`` from restarting if they led nb."""
+    if pod is None or not nb_leader.is_required_at_start(view):
+        return frozenset()
+    return health.live_hosts(view, Database.NB).difference(nb_leader.node_ips_of(pod))
+
+
+def select_databases(view: ClusterView, node: str) -> list[Database]:
+    """Return the databases that ``node`` should transfer together, if the transfer can stop it.
+
+    These are normally all that it leads, because the others would need an election if its container exited.
+
+    If the pod needs the leader of nb to start and does not list every member, its exit must not coincide with an
+    unlisted leader. Only another transfer could then bring it back, while the cluster may not tolerate a failure.
+    nb therefore moves first and alone: the checker exits only if it finds the successor among its own addresses.
+    """
+    leaders = {database: pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
+    led = [database for database, leader in leaders.items() if leader == node]
+    unusable = _find_unusable_leaders(view, view.central_pod(node))
+    if unusable and Database.NB in led:
+        return [Database.NB]
+    return [] if nb_leader.leader_host(view) in unusable else led

@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, run_record
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, nb_leader, run_record
 from harness.cluster._copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.health import majority
@@ -192,9 +192,11 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database,
         transfers = _in_pods_on(view, nodes, f"{is_leader} && {lines.transfer_leadership(view, _EACH_POD, database)}")
         return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
     wait = wait_until(are_following(view, members, DATABASES, is_ready=True))
-    # Move both databases, because the other one would need an election if the container exited.
-    both = "; ".join(lines.transfer_leadership(view, _EACH_POD, each) for each in DATABASES)
-    from_one_node = _in_pods_on(view, nodes, f"{is_leader} || continue; {both}; break")
+    # Move both databases, because the other one would need an election if the container exited. If pods need the
+    # leader of nb to start, nb moves alone (see harness.cluster._transfer_risk.select_databases).
+    databases = (database,) if nb_leader.is_required_at_start(view) else DATABASES
+    transfers = "; ".join(lines.transfer_leadership(view, _EACH_POD, selected) for selected in databases)
+    from_one_node = _in_pods_on(view, nodes, f"{is_leader} || continue; {transfers}; break")
     return f"for try in $(seq 16); do {wait}; {from_one_node} | grep . || break; sleep {CHECKER_ROUND}; done"
 
 

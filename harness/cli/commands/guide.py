@@ -20,6 +20,7 @@ from harness.cli.options.run import RunOptions, allow_commands_option, control_o
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
+from harness.cluster._transfer_risk import can_transfer_stop_leader
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
@@ -271,7 +272,7 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
     Such a pod may fail to start, or its ovn-northd may stall sb.
     """
     lines = []
-    for database, host in nb_leader.unlisted_leaders(view).items():
+    for database, host in nb_leader.unlisted_leaders(view).items():  # nb comes first.
         is_required = database is Database.NB and nb_leader.is_start_blocked(view)
         if not (is_required or can_transfer(view, database)):
             continue
@@ -293,7 +294,8 @@ def _northd_handover_lines(step: Step, view: ClusterView) -> list[str]:
         return []
     _, incomplete = _northd_lock.partition_pods(view)
     script = _northd_lock.build_northd_script(*_northd_lock.REQUEUE)
-    commands = [transfer] if (transfer := move_leader_off(view, [victim.node], Database.SB)) else []
+    # Where a transfer can stop the leader, the step's own commands choose the order of the two databases.
+    commands = [] if can_transfer_stop_leader(view) else [move_leader_off(view, [victim.node], Database.SB)]
     commands += [in_pod(view, pod.name, f"sh -c {word(script)}") for pod in incomplete]
     heading = "  FIRST:     the active ovn-northd may not list the next leader of nb. Hand its lock to an updated pod:"
     return [heading, *(f"    {clean(command)}" for command in commands)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from harness.cluster import DATABASES, ClusterView, Database, _northd_lock
-from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe
+from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe, select_databases
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive
 from harness.executor import Executor
@@ -27,8 +27,12 @@ def send_transfer(executor: Executor, database: Database, node: str) -> None:
 
 def can_transfer(view: ClusterView, database: Database) -> bool:
     """Return whether ``database`` has a leader that can transfer leadership without risking quorum."""
-    leader = view.leader(database)
-    return leader is not None and is_transfer_safe(view, (host_of(leader[1].address),))
+    if (leader := view.leader(database)) is None:
+        return False
+    if not can_transfer_stop_leader(view):
+        return True
+    node, status = leader
+    return bool(select_databases(view, node)) and is_transfer_safe(view, (host_of(status.address),))
 
 
 def request_transfer(executor: Executor, view: ClusterView, database: Database, *, is_required: bool = False) -> bool:
@@ -36,7 +40,9 @@ def request_transfer(executor: Executor, view: ClusterView, database: Database, 
 
     If the transfer can stop the leader (see :mod:`harness.cluster._transfer_risk`), it is sent only if quorum would
     survive that, and this function returns only after the leader checker has had its chance. The caller's next health
-    check therefore sees the result. Pass ``is_required`` if the cluster cannot recover without the transfer.
+    check therefore sees the result. The node's other database may move too, or first.
+
+    Pass ``is_required`` if the cluster cannot recover without the transfer.
     """
     if (leader := view.leader(database)) is None:
         return False
@@ -47,17 +53,18 @@ def request_transfer(executor: Executor, view: ClusterView, database: Database, 
         send_transfer(executor, database, node)
         _watch_transfer(executor, view, node, min_seconds=0)
         return True
+    databases = [database]
     if not is_required:
         if not can_transfer(view, database):
             return False
-        if _find_led_databases(view, node) == [Database.NB] and _northd_lock.has_incomplete_pods(view):
+        if select_databases(view, node) == [Database.NB] and _northd_lock.has_incomplete_pods(view):
             hand_over_northd_lock(executor)
         view = executor.view()  # The caller's view may predate another transfer or a failure.
         if database not in _find_led_databases(view, node) or not can_transfer(view, database):
             return False
-    # Move both databases, because the other one would need an election if the container exited.
-    for led_database in _find_led_databases(view, node):
-        send_transfer(executor, led_database, node)
+        databases = select_databases(view, node)
+    for selected in databases:
+        send_transfer(executor, selected, node)
     _watch_transfer(executor, view, node, min_seconds=CHECKER_ROUND)
     return True
 

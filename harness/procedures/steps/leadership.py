@@ -8,7 +8,7 @@ from itertools import cycle
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
-from harness.cluster._transfer_risk import can_transfer_stop_leader
+from harness.cluster._transfer_risk import can_transfer_stop_leader, select_databases
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.executor import Executor
@@ -93,7 +93,9 @@ def _select_transfer(view: ClusterView, stopping: Collection[str], avoided: Coll
     # sb moves first, because its new leader grants ovn-northd's lock again, which would undo a handover for nb.
     for database in (Database.SB, Database.NB):
         if leaders[database] in stopping or leaders[database] in avoided:
-            return database
+            node = view.name_at(leaders[database])
+            is_waiting_for_nb = can_transfer_stop_leader(view) and not select_databases(view, node)
+            return Database.NB if is_waiting_for_nb else database
     return Database.NB if nb_leader.prevents_start(view, stopping) else None
 
 

@@ -122,6 +122,9 @@ leader_among() (
     is_leader_required || exit 0
     case ,$(ips), in *",$(address_of "$leader"),"*) exit 0 ;; esac
   done
+  if can_transfer_stop_leader && [ -z "$(select_databases "$leader")" ]; then
+    db=nb leader=$(ask nb | read_raft leader)  # sb has to wait for nb.
+  fi
   was_down=$(not_back "$leader")
   transfer_leadership "$db" "$leader" || give_up 'a transfer could cost quorum'
   [ -n "$was_down" ] || try_for 120 not_back "$leader"

@@ -41,10 +41,32 @@ stale_label() (
   done
 )
 
+# can_restart_under NODE IPS: succeed if the container on NODE could restart
+# while any of the IPS leads nb.
+can_restart_under() {
+  ! is_leader_required || pods_listing yes "$2" | grep -qFx "$(pod_on "$1")"
+}
+
+# select_databases NODE: print the databases that NODE should transfer together.
+# These are normally both, because the other one would need an election if the
+# container exited. But nb moves first and alone if some successor would keep the
+# container from restarting. The checker only exits for a successor that it lists.
+select_databases() (
+  leader=$(ask nb | read_raft leader)
+  if [ "$leader" != "$1" ]; then
+    ! can_restart_under "$1" "$(address_of "$leader")" || echo sb
+  elif can_restart_under "$1" "$(ready_ips)"; then
+    echo nb
+    [ "$(ask sb | read_raft leader)" != "$1" ] || echo sb
+  else
+    echo nb
+  fi
+)
+
 # transfer_leadership DB NODE [required]: move the leadership of DB off NODE.
 # If that can stop NODE's container, fail unless quorum would survive or the
 # transfer is required, and return only after the leader checker's next poll.
-# Both databases then move, because the other one would need an election.
+# The node's other database may move too, or first.
 transfer_leadership() (
   if ! can_transfer_stop_leader; then
     [ "$1$3" != nb ] || try_for 12 hand_over_northd members
@@ -53,13 +75,13 @@ transfer_leadership() (
     try_for 12 hand_over_northd leaders
     exit 0
   fi
+  databases=$1
   if [ -z "$3" ]; then
-    [ "$(ask sb | read_raft leader)" = "$2" ] ||
-      try_for 12 hand_over_northd members
-    keeps_quorum_without "$2" || exit
+    databases=$(select_databases "$2")
+    [ "$databases" != nb ] || try_for 12 hand_over_northd members
+    [ -n "$databases" ] && keeps_quorum_without "$2" || exit
   fi
-  send_transfer nb "$2"
-  send_transfer sb "$2"
+  for db in $databases; do send_transfer "$db" "$2"; done
   for seconds in 1 2 3; do
     sleep "$seconds"
     hand_over_northd leaders >/dev/null

@@ -15,7 +15,7 @@ from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.procedures.steps import RollNextPod, rollout
+from harness.procedures.steps import RollNextPod
 from harness.procedures.steps._northd_handover import (
     Handover,
     can_postpone_nb_transfer,
@@ -23,6 +23,7 @@ from harness.procedures.steps._northd_handover import (
     hand_over_before_stop,
     hand_over_northd_lock,
 )
+from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.runner import Pace, Runner
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
@@ -139,7 +140,8 @@ def test_fault_free_removal_and_addition_stall_briefly(verb, members, seed, vers
         first, *_, spare = spec.node_names()
         plan = guarded.remove(lab.view(), first) if verb == "remove" else guarded.add(lab.view(), spare)
         outcome = scenario.swap(lab, plan)
-    assert max(map(outcome.stall, Database)) <= 5
+    # The leader checker can end the pod of the only connected ovn-northd, which costs one back-off period.
+    assert max(map(outcome.stall, Database)) <= 10
 
 
 def test_handover_is_needed_only_before_leader_stops(lab):
@@ -164,7 +166,7 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
     """In these schedules, OVSDB chooses the new node to lead nb while an outdated pod runs the active ovn-northd."""
     if not can_control_northd:
         monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
-    spec = replace(SPEC, versions=replace(TODAY, ovs="3.1"))
+    spec = replace(SPEC, versions=replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"))
     with closing(Lab(spec, Tape(seed=seed), since=0.0)) as lab:
         lab.sleep(60)
         view = lab.view()
@@ -174,26 +176,29 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
     assert stall <= 5 if can_control_northd else stall > 10, stall
 
 
-@pytest.mark.slow
-def test_leaders_avoid_pods_that_old_kubernetes_may_delete_instead(monkeypatch):
-    versions = replace(TODAY, kubernetes=(1, 20), kube_ovn="v1.15.9")
-    assert measure_stall(versions, 5, "first", seed=58) <= 3
-    monkeypatch.setattr(rollout, "_find_tied_nodes", lambda *_: [])
-    assert measure_stall(versions, 5, "first", seed=58) > 5
+@pytest.mark.parametrize("is_tied", [True, False])
+def test_leaders_avoid_pods_that_old_kubernetes_may_delete_instead(is_tied):
+    """The leader's pod is not expected to be deleted next, but it became Ready in the same second as that pod."""
+    with closing(SimulatedExecutor(ClusterSpec(5, 1, replace(TODAY, kubernetes=(1, 20))))) as lab:
+        leader, victim, *_ = lab.spec.node_names()
+        transfer_leadership_away(lab, victim, tied_nodes=(leader,) if is_tied else ())
+        leaders = {scenario.leader(lab, database) for database in Database}
+    assert victim not in leaders
+    assert (leader in leaders) != is_tied
 
 
-@pytest.mark.parametrize("is_handed_over", [True, False])
+@pytest.mark.parametrize("can_hand_over", [True, False])
 @pytest.mark.parametrize("is_member_down", [True, False])
-def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, is_handed_over, is_member_down):
-    if is_handed_over:
-        assert hand_over_northd_lock(lab)
+def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, can_hand_over, is_member_down):
+    if not can_hand_over:
+        lab.control_northd(NEW, "pause")
     servers = {node: lab.machines.require_machine(node).server(Database.NB) for node in SPEC.node_names()}
     servers[scenario.leader(lab, Database.NB)].transfer_leadership(servers[NEW].disk.sid)
     lab.sleep(2)
     if is_member_down:
         scenario.power_off(lab, OUTDATED[-1])
     assert scenario.leader(lab, Database.NB) == NEW
-    assert can_postpone_nb_transfer(lab, lab.view()) == (is_handed_over and is_member_down)
+    assert can_postpone_nb_transfer(lab, lab.view()) == (can_hand_over and is_member_down)
 
 
 def test_gate_pairs_each_release_with_its_own_ovs():
