@@ -14,13 +14,14 @@ import re
 import shlex
 import zlib
 from collections.abc import Generator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from _ovnswap_pytest import kind_options
+from _ovnswap_pytest import _step_times, kind_options
 
 if TYPE_CHECKING:
     from harness.cluster.client_history import History
@@ -37,7 +38,8 @@ MARKERS = (
     "ovn(backends=None, nodes=3): the backends that this scenario supports, and the default member count of `ovn()`",
     "real_ovsdb: runs real ovsdb-server processes; added automatically to scenarios on the ovsdb backend",
     "slow: takes longer than a few seconds; deselect with -m 'not slow'",
-    "further: an additional scenario for a procedure or fault; deselected on kind unless --ovn-all is given",
+    "further(unless_named=False): an additional scenario, which is deselected on kind unless --ovn-all is given; "
+    "with unless_named=True, it also runs if the command line names its file or its ID",
 )
 
 SLOW_BACKENDS = ("kind",)
@@ -105,7 +107,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add(
         "--ovn-all",
         action="store_true",
-        help="kind: run all scenarios, which takes hours (default: one for each procedure and fault)",
+        help="kind: run all scenarios, which takes hours (default: leave out those with the marker `further`)",
     )
     add(
         "--ovn-time-scale",
@@ -231,7 +233,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def is_deselected(item: pytest.Item) -> bool:
     """Check whether the test only runs with ``--ovn-all``."""
-    return backend_of(item) in SLOW_BACKENDS and item.get_closest_marker("further") is not None
+    markers = list(item.iter_markers("further"))
+    if backend_of(item) not in SLOW_BACKENDS or not markers:
+        return False
+    runs_if_named = all(marker.kwargs.get("unless_named") for marker in markers)
+    return not (runs_if_named and _is_file_named(item))
+
+
+def _is_file_named(item: pytest.Item) -> bool:
+    """Check whether the command line names the test's file, alone or as part of a test ID."""
+    directory = item.config.invocation_params.dir
+    named = {Path(directory, argument.partition("::")[0]).resolve() for argument in item.config.args}
+    return item.path.resolve() in named
 
 
 def backend_of(item: pytest.Item) -> str | None:
@@ -275,8 +288,25 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     from harness.report import scenario_runs
 
     item.stash[RUN_LOG] = scenario_runs.RunLog(records_timelines=item.config.stash[OPTIONS_KEY].report is not None)
-    with scenario_runs.collect(item.stash[RUN_LOG]):
+    with scenario_runs.collect(item.stash[RUN_LOG]), _time_steps(item):
         return (yield)
+
+
+@contextmanager
+def _time_steps(item: pytest.Item) -> Iterator[None]:
+    """On a slow backend, print each step with its duration, and record the durations as the metric ``step_times``."""
+    if backend_of(item) not in SLOW_BACKENDS:
+        yield
+        return
+    from harness import kind_session
+
+    timer = _step_times.StepTimer(kind_session.get_progress_reporter(item.config))
+    try:
+        with _step_times.use_timer(timer):
+            yield
+    finally:
+        if timer.steps:
+            MetricsRecorder(item.user_properties)(step_times=timer.steps)
 
 
 # -- fixtures -------------------------------------------------------------------------------------------------------

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from harness.executors.kind.installation import KindInstallation
 
 INSTALLATION_KEY = pytest.StashKey["KindInstallation"]()
+_REPORTER_KEY = pytest.StashKey[Callable[[str], None]]()
 
 _PROTECT_VARIABLE = "_LAB_PROTECT_CONTROL_PLANE"
 """This variable is set while the cluster has only one control plane, unless the user asked for that."""
@@ -84,7 +85,7 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
     from harness.executors.kind import _cluster, lab_script
 
     option = functools.partial(config.getoption, default=None)
-    report = _create_progress_reporter(config)
+    report = get_progress_reporter(config)
     settings = _cluster.ClusterSettings(
         keep=bool(option("keep_cluster") or option("ovn_keep")),
         kubeconfig=option("kubeconfig"),
@@ -114,8 +115,12 @@ def _build_stop_exception(config: pytest.Config, message: str) -> BaseException:
     return pytest.exit.Exception(message, returncode=pytest.ExitCode.TESTS_FAILED)
 
 
+def get_progress_reporter(config: pytest.Config) -> Callable[[str], None]:
+    """Return the session's function that prints a message with the elapsed time, even while pytest captures output."""
+    return config.stash.setdefault(_REPORTER_KEY, _create_progress_reporter(config))
+
+
 def _create_progress_reporter(config: pytest.Config) -> Callable[[str], None]:
-    """Return a function that prints a message with the elapsed time, even while pytest captures output."""
     terminal = config.pluginmanager.get_plugin("terminalreporter")
     started = time.monotonic()
 

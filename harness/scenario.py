@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
+from _ovnswap_pytest import _step_times
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster._commands import CommandCall, require_command_log
 from harness.cluster._explanation import Explanation
@@ -152,6 +153,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self._margins: dict[Database, int] = {}
         self._recorded_samples = 0
         self._step = 0, "before the first step"
+        self._procedure = _procedure_label(plan)
         self.record_initial_state(before := executor.view())
         # A production run exempts every quorum loss, because an unknown fault may have caused it. Turn that exemption
         # off, because a scenario knows all its faults.
@@ -163,6 +165,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self.observer.catch_up()
         self._record_quorum_losses()
         self._step = progress.number, progress.step.title
+        _step_times.record_progress(self._procedure, progress)
         if self._recorder is not None:
             self._recorder.record_progress(progress)
             if progress.kind == "started":

@@ -1,6 +1,7 @@
 """Shared helpers for the scenarios.
 
-Everything except :func:`mainly` is re-exported from the ``harness`` package, so your own scenarios can use it too.
+Everything except :func:`mainly` and ``NOT_IN_DEFAULT_KIND_RUN`` is re-exported from the ``harness`` package, so your
+own scenarios can use it too.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ __all__ = [
     "CAREFUL_PACE",
     "HEALTHY_TIMEOUT",
     "NORTHD_TIMEOUT",
+    "NOT_IN_DEFAULT_KIND_RUN",
     "ROLES",
     "ClusterFactory",
     "ClusterSpec",
@@ -64,6 +66,12 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+
+NOT_IN_DEFAULT_KIND_RUN = pytest.mark.further(unless_named=True)
+"""Marker for scenarios that run on kind only if the command line names their file, or with ``--ovn-all``.
+
+The nightly run names every file.
+"""
 
 
 def __getattr__(name: str) -> object:

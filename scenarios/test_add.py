@@ -7,6 +7,8 @@ import pytest
 from harness.procedures import documented, guarded
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 SIZES = support.mainly(2, (2, 4))
 
 

@@ -11,6 +11,7 @@ MAX_ADDRESS_WAIT = 120.0
 """Seconds. Each time kube-ovn-controller restarts, its new leader may have to wait for the old lease to expire."""
 
 
+@pytest.mark.further(unless_named=True)
 @pytest.mark.ovn(backends=["kind"])
 def test_pods_get_addresses_and_traffic_resumes_when_leader_is_replaced(
     ovn: scenario.ClusterFactory, ovn_record

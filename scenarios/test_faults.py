@@ -10,6 +10,8 @@ from harness.cluster.faults import LINKS_LATE, STARTS_LATE, SYNCS_LATE, Fault, F
 from harness.executor import LabExecutor, file_damage
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 TIMEOUT = support.HEALTHY_TIMEOUT
 
 NOT_ON_KIND = pytest.mark.ovn(backends=["sim", "ovsdb"])

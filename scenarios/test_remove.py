@@ -12,6 +12,8 @@ from harness.errors import Refused
 from harness.procedures import documented, guarded
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 SIZES = support.mainly(3, (3, 5))
 ROLES = support.mainly("leads-both", support.ROLES)
 LIVE_ROLES = support.mainly("leads-both", [role for role in support.ROLES if role != "dead"])

@@ -9,6 +9,8 @@ from harness.procedures.repair import repair
 from harness.rehearsal.faults.initial import inject_initial_faults
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 
 @pytest.mark.parametrize("fault", support.mainly("kicked", ("kicked", "wipe", "nb-damaged", "sb-damaged")))
 def test_repair_restores_damaged_member_without_stalling_writes(

@@ -11,6 +11,8 @@ from harness.cluster.spec import TODAY
 from harness.procedures import guarded, steps
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 
 @pytest.mark.parametrize("members", support.mainly(3, (3, 5)))
 @pytest.mark.parametrize("role", support.mainly("leads-both", support.ROLES))

@@ -8,6 +8,8 @@ from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
 from harness.procedures.request import PlanRequest, build_plan
 from scenarios import support
 
+pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+
 
 @pytest.mark.parametrize("verb", support.mainly("replace", ("replace", "remove", "add")))
 def test_change_finishes_when_first_node_is_nb_leader(ovn: support.ClusterFactory, verb: str) -> None:
