@@ -38,8 +38,10 @@ MARKERS = (
     "ovn(backends=None, nodes=3): the backends that this scenario supports, and the default member count of `ovn()`",
     "real_ovsdb: runs real ovsdb-server processes; added automatically to scenarios on the ovsdb backend",
     "slow: takes longer than a few seconds; deselect with -m 'not slow'",
-    "further(unless_named=False): an additional scenario, which is deselected on kind unless --ovn-all is given; "
-    "with unless_named=True, it also runs if the command line names its file or its ID",
+    (
+        "further(unless_named=False): an additional scenario, which is deselected on kind unless --ovn-all is given; "
+        "with unless_named=True, it also runs if the command line names its file or its ID"
+    ),
 )
 
 SLOW_BACKENDS = ("kind",)

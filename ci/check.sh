@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: ci/check.sh TARGET, or ci/check.sh nightly [PART...]. Runs a make target after ci/setup.sh has created .venv.
-# All stages run even if one fails. The last lines list what failed, what did not run, and the tests per backend.
+# All stages run even if one fails. The last lines list the time of each stage, what did not run, what failed, and the
+# tests per backend.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 KUBERNETES=${OVNSWAP_KUBERNETES:-${XDG_CACHE_HOME:-${HOME:-}/.cache}/ovnswap/kubernetes}
@@ -10,12 +11,13 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
+NIGHTLY_PARTS=(lint compiled gate first-round sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
 OWN_PARTS="needs_compiled or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
 failed=()
 omitted=()
+stage_times=()
 seed_options=()
 is_part_requested=
 
@@ -24,10 +26,15 @@ python() { "$VENV/bin/python" "$@"; }
 is_required() { [[ ",${OVN_REQUIRE:-}," == *",$1,"* ]]; }
 
 stage() { # stage NAME COMMAND...
-  local name=$1
+  local name=$1 started=$SECONDS
   shift
   printf '== %s\n' "$name"
   "$@" || failed+=("$name")
+  record_time $((SECONDS - started)) "$name"
+}
+
+record_time() { # record_time SECONDS NAME
+  stage_times+=("$(printf '%3d:%02d  %s' $(($1 / 60)) $(($1 % 60)) "$2")")
 }
 
 prepare() { # prepare NAME COMMAND...: a stage that returns its status, because later stages depend on it
@@ -61,13 +68,13 @@ run_simulated() { # run_simulated REPORT TIER MARKERS [ARGUMENT...]
 }
 
 # Real servers use real timers, so they never run concurrently with the CPU-bound tests.
-run_on_real_servers() { # run_on_real_servers REPORT TIER MARKERS
+run_on_real_servers() { # run_on_real_servers REPORT TIER MARKERS [ARGUMENT...]
   # Network faults need root. Outside CI, other users get a list of the skipped tests instead of failures.
   [ $EUID = 0 ] || [ -n "${CI:-}" ] || local -x OVN_ALLOW_SKIPS=1
   local required=()
   ! is_required ovsdb || required=(--ovn-require-backend=ovsdb)
   run_pytest "$1" "${OVN_WORKERS:-4}" tests scenarios --ovn-backend sim,ovsdb --tier "$2" -m "$3" \
-    ${required[@]+"${required[@]}"}
+    ${required[@]+"${required[@]}"} "${@:4}"
 }
 
 lint() {
@@ -114,10 +121,38 @@ remaining_tests() {
   on_kind
 }
 
+# The reports have their own names, so that `make durations` cannot mistake this selection for a complete run.
+selected_tests() {
+  local markers="not real_ovsdb" changed=$REPORTS/changed-tests.txt
+  system_packages || return 0
+  api_server || markers+=" and not needs_api_server"
+  stage "find the changed test files" list_changed_tests $changed
+  stage "selected slow tests" run_simulated ci-slow ci "$markers" --changed-tests=$changed
+  stage "selected tests on real ovsdb-server" run_on_real_servers ci-ovsdb ci real_ovsdb --changed-tests=$changed
+}
+
+list_changed_tests() { # list_changed_tests FILE
+  mkdir -p "$(dirname "$1")"
+  python -m ci.changed_tests >"$1"
+}
+
+ci() {
+  local OVN_KIND=${OVN_KIND:-auto}
+  prepare "Python packages" ci/setup.sh venv || return 0
+  lint
+  fast_tests
+  selected_tests
+  run_on_kind "guarded removal on kind" --removal $REPORTS/kind
+}
+
+on_kind() { # on_kind [REPORT TEST...]
+  run_on_kind "scenarios on ${1:-kind}" "$REPORTS/${1:-kind}" "${@:2}"
+}
+
 # Run scenarios on real ovn-central pods. OVN_KIND is 0 (never), 1 (required), auto (if Docker is available) or ready
 # (if Docker already has the images). OVN_WITHIN is the time limit for the whole run; this stage gets what remains.
-on_kind() { # on_kind [REPORT TEST...]
-  local status=0 name="scenarios on ${1:-kind}"
+run_on_kind() { # run_on_kind NAME ARGUMENT...: the arguments are those of ci/on-kind.sh
+  local status=0 name=$1 started=$SECONDS notes=$REPORTS/kind-notes seconds part
   if [ "${OVN_KIND:-0}" = 0 ]; then
     not_run "$name" "they need Docker: make nightly-kind"
     return
@@ -127,9 +162,16 @@ on_kind() { # on_kind [REPORT TEST...]
     return
   fi
   printf '== %s\n' "$name"
-  KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "$REPORTS/${1:-kind}" "${@:2}" || status=$?
+  mkdir -p $notes
+  : >$notes/times
+  : >$notes/skipped
+  KIND_NOTES=$notes KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "${@:2}" || status=$?
+  record_time $((SECONDS - started)) "$name"
+  while read -r seconds part; do
+    record_time "$seconds" "  of which: $part"
+  done <$notes/times
   if [ $status = 75 ] && [ "$OVN_KIND" != 1 ] && ! is_required kind; then
-    not_run "$name" "the SKIPPED line above gives the reason"
+    not_run "$name" "$(<$notes/skipped)"
   elif [ $status != 0 ]; then
     failed+=("$name")
   fi
@@ -146,6 +188,16 @@ nightly_compiled() {
 nightly_gate() {
   stage "gate of the built-in procedures" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
     --corpus scenarios/corpus --replays 0 --report $REPORTS/gate
+}
+
+# The gate exits with an error unless it has tried each of its faults at each step.
+nightly_first_round() {
+  local verb
+  for verb in remove add replace; do
+    stage "first round of guarded:$verb" .venv/bin/ovnswap gate "guarded:$verb" --members 3 --kube-ovn v1.16.2 \
+      --kubernetes 1.34 --at-least first-round --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
+      --report "$REPORTS/first-round-$verb"
+  done
 }
 
 nightly_sim() {
@@ -233,15 +285,16 @@ nightly_lowest() {
 }
 
 nightly_kind() {
-  local OVN_KIND=${OVN_KIND:-auto} before=${#omitted[@]}
+  # Given only the directory, pytest would leave out the scenarios with the marker further(unless_named=True).
+  local OVN_KIND=${OVN_KIND:-auto} before=${#omitted[@]} files=(scenarios/test_*.py)
   on_kind
   [ ${#omitted[@]} = "$before" ] || return 0
   # Node images for the oldest and the newest Kubernetes release are built from conda-forge packages.
   if [ "$(id -u)" = 0 ] && has micromamba; then
-    LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios "${seed_options[@]}"
-    LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios "${seed_options[@]}"
+    LAB_KUBERNETES=1.20 on_kind kind-1.20 "${files[@]}" "${seed_options[@]}"
+    LAB_KUBERNETES=1.34 on_kind kind-1.34 "${files[@]}" "${seed_options[@]}"
   else
-    on_kind kind-default scenarios "${seed_options[@]}"
+    on_kind kind-default "${files[@]}" "${seed_options[@]}"
   fi
 }
 
@@ -339,6 +392,10 @@ usage_error() {
 
 finish() {
   local name
+  if [ ${#stage_times[@]} -gt 1 ]; then
+    record_time $SECONDS total
+    printf '%s\n' "== wall time (minutes:seconds)" "${stage_times[@]}"
+  fi
   for name in ${omitted[@]+"${omitted[@]}"}; do
     echo "NOT RUN: $name"
   done
@@ -364,7 +421,7 @@ case $target in
     remaining_tests
     ;;
   nightly) nightly "${@:2}" ;;
-  scenarios | lint | bench | compiled | gate | mutants | conformance | track-record | judge-page) "${target//-/_}" ;;
+  ci | scenarios | lint | bench | compiled | gate | mutants | conformance | track-record | judge-page) "${target//-/_}" ;;
   *) usage_error "unknown target '$target' -> run make to list the targets" ;;
 esac
 finish

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: ci/lab.sh up|ensure|reset|prepare|ready|status|down|config|describe|kubernetes
+# Usage: ci/lab.sh up|ensure|reset|create|prepare|ready|status|down|config|describe|kubernetes
 #
 # Manage a kind cluster with real ovn-central pods. Requires Docker.
 #
@@ -7,6 +7,7 @@
 #   up       Create whatever is missing (images, cluster, ovn-central), and wait until nb and sb have all their voters.
 #   ensure   Like `up`, but reinstall ovn-central if it is unhealthy or was installed with other chart settings.
 #   reset    Like `up`, but always reinstall ovn-central. This resets the node labels and deletes the databases.
+#   create   Create the images and the cluster if they are missing, but do not install ovn-central.
 #   prepare  Start Docker and build the images if necessary. Print the node image, or an empty line for kind's default.
 #   ready    Exit with code 0 if Docker is running and has the node image. Nothing is started, pulled or built.
 #   status   Show the nodes, the pods and each member's Raft status. Exit with code 0 if all members are voters.
@@ -434,10 +435,14 @@ describe() {
   describe_chart
 }
 
-up() {
+create() {
   create_directory
   ensure_docker
   ensure_cluster
+}
+
+up() {
+  create
   ensure_installed
 }
 
@@ -505,7 +510,7 @@ down() {
 }
 
 case ${1:-} in
-  up | ensure | reset | prepare | describe)
+  up | ensure | reset | create | prepare | describe)
     validate_settings
     "$1"
     ;;

@@ -75,6 +75,15 @@ def find_omitted(items: list[pytest.Item], salt: str) -> set[pytest.Item]:
     return omitted
 
 
+def find_outside_sample(config: pytest.Config, items: list[pytest.Item]) -> set[pytest.Item]:
+    """Return the cases that this run leaves out, given its options and ``OVN_SAMPLE``."""
+    salt = os.environ.get(VARIABLE, "")
+    if salt == EVERY or config.getoption("tier") == "nightly":
+        return set()
+    exempt = find_exempt_files(config)
+    return find_omitted([item for item in items if item.path not in exempt], salt)
+
+
 def describe(counts: Counts) -> str:
     """Return a line with the size of the sample, or an empty string if every case ran."""
     selected, total = (sum(count[index] for count in counts.values()) for index in (0, 1))
@@ -89,11 +98,7 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
     """Choose the sample before ``--tier``, ``-m`` and ``-k`` apply, so that they cannot change it."""
-    salt = os.environ.get(VARIABLE, "")
-    omitted: set[pytest.Item] = set()
-    if salt != EVERY and config.getoption("tier") != "nightly":
-        exempt = find_exempt_files(config)
-        omitted = find_omitted([item for item in items if item.path not in exempt], salt)
+    omitted = find_outside_sample(config, items)
     yield
     families = {item: family[0] for item in items if (family := family_of(item)) is not None}
     selected = Counter(name for item, name in families.items() if item not in omitted)

@@ -27,7 +27,13 @@ class Tier(enum.Enum):
     NIGHTLY = "make nightly"
 
 
-CHOICES = {"fast": {Tier.FAST}, "rest": {Tier.ALL}, "all": {Tier.FAST, Tier.ALL}, "nightly": set(Tier)}
+CHOICES = {
+    "fast": {Tier.FAST},
+    "rest": {Tier.ALL},
+    "ci": {Tier.ALL},  # ci/time_budget.py deselects the cases that CI has no time for.
+    "all": {Tier.FAST, Tier.ALL},
+    "nightly": set(Tier),
+}
 """The values of ``--tier``, and the tests that each one runs."""
 SYSTEM_NEEDS = {
     "needs_system": "needs a program other than Python, such as kubectl, bubblewrap or Chromium; implied by skipif",
@@ -42,7 +48,8 @@ NIGHTLY_NEEDS = {
 }
 MARKERS = {
     "core": "runs in `make test` although it is slow or sampled",
-    "unsampled": "is part of every sample",
+    "unsampled": "is part of every sample, and always runs in CI",
+    "essential": "always runs in CI if `make test-all` runs it, however long it takes",
     **SYSTEM_NEEDS,
     **NIGHTLY_NEEDS,
 }
@@ -103,8 +110,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--tier",
         choices=tuple(CHOICES),
-        help="run the tests of `make test` (fast), `make test-all` (all), the difference between the two (rest) or "
-        "`make nightly`, and treat skips as failures",
+        help="run the tests of `make test` (fast), `make test-all` (all), the difference between the two (rest), "
+        "the part of that difference that CI runs (ci) or `make nightly`, and treat skips as failures",
     )
 
 

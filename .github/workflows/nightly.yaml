@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, compiled, gate, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file, lowest]
+        part: [lint, compiled, gate, first-round, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file, lowest]
     runs-on: ubuntu-24.04
     # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
     container: {image: "debian:12", options: --privileged --init}
@@ -85,7 +85,10 @@ jobs:
           version=$(helm show chart kube-ovn --repo https://kubeovn.github.io/kube-ovn/ | sed -n 's/^version: *//p')
           [[ $version =~ ^v?[0-9]+\.[0-9]+\.[0-9]+$ ]] || { echo "invalid chart version '$version'" && exit 1; }
           echo "LAB_RELEASE=v${version#v}" | tee -a "$GITHUB_ENV"
-      - run: pytest scenarios --ovn-backend kind --ovn-require-backend kind --ovn-chart=${{ matrix.chart }} --ovn-report out
+      # Naming the files selects each procedure and each fault once. The directory would select only one scenario.
+      - run: >-
+          pytest scenarios/test_*.py --ovn-backend kind --ovn-require-backend kind --ovn-chart=${{ matrix.chart }}
+          --ovn-report out
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: "kube-ovn-${{ matrix.chart }}-${{ matrix.release }}", path: out}

@@ -25,6 +25,17 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: test-all, path: .make/reports, include-hidden-files: true}
+  kind: # One guarded removal on real pods. This job also fails if kind cannot start.
+    runs-on: ubuntu-24.04 # This image has Docker, kind and kubectl.
+    timeout-minutes: 50
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: ci/on-kind.sh --removal .make/reports/kind
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: kind, path: .make/reports, include-hidden-files: true, if-no-files-found: ignore}
   gate: # Gate the built-in procedures.
     runs-on: ubuntu-24.04
     timeout-minutes: 60

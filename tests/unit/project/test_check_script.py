@@ -14,6 +14,7 @@ import pytest
 import yaml
 
 from ci.tiers import NIGHTLY_NEEDS
+from harness.cluster.spec import TODAY
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.skipif(
@@ -30,12 +31,15 @@ exec ci/check.sh "$1"
 """
 FAST = ["fast: not real_ovsdb"]
 REST = ["rest: not real_ovsdb", "rest: real_ovsdb"]
+SELECTED = ["ci: not real_ovsdb", "ci: real_ovsdb"]
+REMOVAL = "kind --removal"
 LAB = """#!/bin/bash
 [ "$1" = ready ] && [ -e has-images ]
 """
 KIND = """#!/bin/bash
 trap 'echo "kind removed" >>log; kill $!; exit 143' INT TERM
-echo "kind${2:+ $LAB_KUBERNETES $2}${KIND_LEFT:+ within $KIND_LEFT s}" >>log
+[ "$1" != --removal ] || set -- "$2" "$1"
+echo "kind${2:+ $2}${KIND_LEFT:+ within $KIND_LEFT s}" >>log
 [ ! -e slow ] || { touch begun; sleep 600 & wait $!; }
 """
 
@@ -100,18 +104,71 @@ def test_make_test_runs_only_fast_tier(checkout: Path) -> None:
     assert log(checkout) == FAST
 
 
-@pytest.mark.parametrize("command", ["ci/check.sh test-all", ".ci/run"])
-def test_each_stage_runs_once_and_in_order(checkout: Path, command: str) -> None:
+@pytest.mark.parametrize(
+    ("command", "slow", "on_kind"), [("ci/check.sh test-all", REST, "kind"), (".ci/run", SELECTED, REMOVAL)]
+)
+def test_each_stage_runs_once_and_in_order(checkout: Path, command: str, slow: list[str], on_kind: str) -> None:
     assert run(checkout, command, OVN_KIND="1", OVN_WITHIN="900")[0] == 0
     *stages, kind = log(checkout)
-    assert stages == [*FAST, *REST]
-    assert re.fullmatch(r"kind within (8\d\d|900) s", kind)
+    assert stages == [*FAST, *slow]
+    assert re.fullmatch(rf"{on_kind} within (8\d\d|900) s", kind)
 
 
-@pytest.mark.parametrize("failing", ["--tier fast", "mypy", "-m real_ovsdb"])
+@pytest.mark.parametrize("failing", ["--tier fast", "mypy", "ci.changed_tests", "-m real_ovsdb"])
 def test_ci_continues_and_fails_if_one_stage_fails(checkout: Path, failing: str) -> None:
     assert run(checkout, ".ci/run", FAILING=failing)[0] != 0
-    assert log(checkout) == [*FAST, *REST]
+    *stages, kind = log(checkout)
+    assert stages == [*FAST, *SELECTED]
+    assert kind.startswith(REMOVAL)
+
+
+def test_ci_passes_changed_test_files_to_both_slow_stages(checkout: Path) -> None:
+    (checkout / ".venv" / "bin" / "python").write_text(
+        '#!/bin/bash\n[ "$2" != ci.changed_tests ] || echo tests/test_new.py\n'
+        '[[ ! $* =~ --changed-tests=(.*) ]] || cat "${BASH_REMATCH[1]}" >>log\n',
+        encoding="utf-8",
+    )
+    assert run(checkout, ".ci/run", OVN_KIND="0")[0] == 0
+    assert log(checkout) == ["tests/test_new.py"] * 2
+
+
+def test_ci_prints_wall_time_of_every_stage(checkout: Path) -> None:
+    (checkout / "ci" / "on-kind.sh").write_text('#!/bin/bash\necho 65 images >>"$KIND_NOTES/times"\n', encoding="utf-8")
+    _, output = run(checkout, ".ci/run")
+    *stages, _ = re.findall(r"(?m)^== (.+)$", output)
+    *times, images, total = re.findall(r"(?m)^ *(\d+:\d\d) +(.+)$", output)
+    assert [name for _, name in times] == stages
+    assert (images, total[1]) == (("1:05", "of which: images"), "total")
+
+
+@pytest.mark.parametrize(("code", "variables", "expected"), [(75, {}, 0), (75, {"OVN_KIND": "1"}, 1), (1, {}, 1)])
+def test_last_line_of_ci_names_kind_stage_that_failed_or_could_not_start(
+    checkout: Path, code: int, variables: dict[str, str], expected: int
+) -> None:
+    (checkout / "ci" / "on-kind.sh").write_text(
+        f'#!/bin/bash\necho "no Docker" >>"$KIND_NOTES/skipped"\nexit {code}\n', encoding="utf-8"
+    )
+    status, output = run(checkout, ".ci/run", **variables)
+    last_line = "failed: guarded removal on kind" if expected else "NOT RUN: guarded removal on kind (no Docker)"
+    assert (status, output.splitlines()[-1]) == (expected, last_line)
+
+
+def test_pull_requests_run_removal_on_kind_in_their_own_job() -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "pull-request.yaml").read_text(encoding="utf-8"))
+    commands = [step["run"].split()[:2] for step in workflow["jobs"]["kind"]["steps"] if "run" in step]
+    assert commands == [["ci/on-kind.sh", "--removal"]]
+
+
+@pytest.mark.parametrize(("failing", "expected"), [("none", 0), ("guarded:remove", 1)])
+def test_nightly_requires_first_round_of_each_change(checkout: Path, failing: str, expected: int) -> None:
+    (checkout / ".venv" / "bin" / "ovnswap").write_text(
+        f'#!/bin/bash\necho "$*" >>log\n[ "$2" != {failing} ] || exit 7\n', encoding="utf-8"
+    )
+    assert run(checkout, "ci/check.sh nightly first-round")[0] == expected
+    assert [line.split()[1] for line in log(checkout)] == ["guarded:remove", "guarded:add", "guarded:replace"]
+    for line in log(checkout):
+        assert "--at-least first-round" in line
+        assert f"--kube-ovn {TODAY.kube_ovn} " in line
 
 
 @pytest.mark.parametrize(
@@ -124,10 +181,10 @@ def test_environment_variables_of_earlier_releases_add_slow_tests_to_make_test(c
 
 
 @pytest.mark.parametrize("has_images", [True, False])
-def test_ci_runs_kind_only_if_images_exist(checkout: Path, has_images: bool) -> None:
+def test_ci_runs_kind_only_with_existing_images_if_requested(checkout: Path, has_images: bool) -> None:
     if has_images:
         (checkout / "has-images").touch()
-    status, output = run(checkout, ".ci/run")
+    status, output = run(checkout, ".ci/run", OVN_KIND="ready")
     assert (status, log(checkout)[-1].startswith("kind"), "NOT RUN" in output) == (0, has_images, not has_images)
 
 
@@ -155,8 +212,12 @@ def test_nightly_kind_runs_scenarios_with_seed_for_any_user(checkout: Path, uid:
     (checkout / "ci" / "on-kind.sh").write_text(
         '#!/bin/bash\necho "${LAB_KUBERNETES:-default} ${*:2}" >>log\n', encoding="utf-8"
     )
+    (checkout / "scenarios").mkdir()
+    files = "scenarios/test_add.py scenarios/test_faults.py"
+    for name in files.split():
+        (checkout / name).touch()
     assert run(checkout, "ci/check.sh nightly kind", SEED="7")[0] == 0
-    assert log(checkout)[1:] == [f"{release} scenarios --hypothesis-seed 7 --ovn-seed 7" for release in releases]
+    assert log(checkout)[1:] == [f"{release} {files} --hypothesis-seed 7 --ovn-seed 7" for release in releases]
 
 
 def test_nightly_coverage_traces_fixed_sample_and_does_not_affect_later_parts(checkout: Path) -> None:

@@ -134,7 +134,7 @@ def test_ready_command_requires_running_docker_and_node_image(
 def test_script_prints_usage_without_command(tmp_path: Path) -> None:
     process = run_lab_script("", tmp_path)
     assert process.returncode == 2
-    assert "ci/lab.sh up|ensure|reset|prepare|ready|status|down|config" in process.stderr
+    assert "ci/lab.sh up|ensure|reset|create|prepare|ready|status|down|config" in process.stderr
 
 
 def test_progress_message_names_pods_that_are_not_ready() -> None:

@@ -36,6 +36,9 @@ class Checkout:
     at: Path
 
     def start(self, budget: int = 60, *tests: str, **variables: str) -> subprocess.Popen[str]:
+        return self.start_with_arguments(["reports", *tests], budget, **variables)
+
+    def start_with_arguments(self, arguments: list[str], budget: int, **variables: str) -> subprocess.Popen[str]:
         env = {
             "PATH": f"{self.at / 'bin'}:{os.environ['PATH']}",
             "KIND_BUDGET": str(budget),
@@ -44,7 +47,7 @@ class Checkout:
         }
         return subprocess.Popen(
             # Background jobs inherit an ignored SIGINT, and a shell cannot trap a signal that was ignored at startup.
-            ["env", "--default-signal=INT", "bash", "ci/on-kind.sh", "reports", *tests],
+            ["env", "--default-signal=INT", "bash", "ci/on-kind.sh", *arguments],
             cwd=self.at,
             env={**env, **variables},
             stdout=subprocess.PIPE,
@@ -57,6 +60,11 @@ class Checkout:
         with self.start(budget, *tests) as process:
             out, _ = process.communicate(timeout=120)
         return process.returncode, out
+
+    def run_removal(self, *tests: str, **variables: str) -> int:
+        with self.start_with_arguments(["--removal", "reports", *tests], 60, KIND_NOTES=".", **variables) as process:
+            process.communicate(timeout=120)
+        return process.returncode
 
     def run_until_timeout(self, during: str) -> tuple[int, str]:
         """Run with increasing time limits until the script times out in the stage ``during``, which must hang."""
@@ -239,3 +247,43 @@ def test_script_does_not_truncate_existing_lock_file(checkout: Checkout) -> None
     lock.write_text("mine", encoding="utf-8")
     assert checkout.run() == (0, "")
     assert lock.read_text(encoding="utf-8") == "mine"
+
+
+def test_removal_runs_one_existing_scenario_on_one_control_plane(checkout: Checkout) -> None:
+    checkout.stub_pytest('echo "$LAB_CONTROL_PLANES ${@: -1}" >>log')
+    assert checkout.run_removal() == 0
+    *setup, arguments, teardown = checkout.log
+    assert (setup, teardown) == (["lab down", "lab prepare", "lab create", "tests"], "lab down")
+    control_planes, path, function = arguments.replace("::", " ").split()
+    assert control_planes == "1"
+    assert f"def {function}(" in (ROOT / path).read_text(encoding="utf-8")
+    times = (checkout.at / "times").read_text(encoding="utf-8").splitlines()
+    assert [line.split()[0].isdecimal() for line in times] == [True] * 4
+
+
+@pytest.mark.parametrize("command", ["prepare", "create"])
+def test_removal_skips_and_records_reason_if_kind_cannot_start(checkout: Checkout, command: str) -> None:
+    checkout.write_script("ci/lab.sh", f'echo "lab $1" >>log\n[ "$1" != {command} ]')
+    assert checkout.run_removal() == SKIP_EXIT_CODE
+    assert checkout.log[-2:] == [f"lab {command}", "lab down"]
+    assert (checkout.at / "skipped").read_text(encoding="utf-8") == "failed to create the lab\n"
+
+
+@pytest.mark.parametrize("tests", ["exit 1", "exit 124"], ids=["failure", "timeout"])
+def test_removal_fails_if_scenario_fails_or_times_out(checkout: Checkout, tests: str) -> None:
+    checkout.stub_pytest(tests)
+    assert checkout.run_removal() == 1
+    assert checkout.log[-2:] == ["tests", "lab down"]
+    assert not (checkout.at / "skipped").exists()
+
+
+def test_removal_scenario_gets_whole_budget_even_if_little_time_is_left(checkout: Checkout) -> None:
+    checkout.write_script("bin/timeout", '[ "$1" != --kill-after ] || shift 2\necho "$1" >limit\nexec "${@:2}"')
+    checkout.stub_pytest("cat limit >>log")
+    assert checkout.run_removal(KIND_BUDGET="900", KIND_LEFT="100") == 0
+    assert 800 < int(checkout.log[-2]) <= 900
+
+
+def test_removal_rejects_other_tests(checkout: Checkout) -> None:
+    assert checkout.run_removal("scenarios") == 2
+    assert not (checkout.at / "log").exists()
