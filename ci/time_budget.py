@@ -148,6 +148,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     if config.getoption("tier") != "ci" or os.environ.get(sampling.VARIABLE) == sampling.EVERY:
         return (yield)
+    if not durations.load(config.rootpath):
+        config.stash[SUMMARY].append(f"no durations found in {durations.FILE}, so all slow tests run -> make durations")
     changed_files = read_changed_files(config)
     choices = {stage: choose(cases, changed_files, stage) for stage, cases in list_cases(config, items).items()}
     omitted = {case.test_id for choice in choices.values() for case in choice.omitted}

@@ -71,8 +71,11 @@ def test_function_without_stored_duration_always_runs(suite: pytest.Pytester) ->
 
 
 def test_every_slow_test_runs_without_record(suite: pytest.Pytester) -> None:
+    assert durations.FILE not in suite.runpytest(*PLUGINS, "--tier=ci").stdout.str()
     (suite.path / durations.FILE).unlink()
-    assert len(select(suite)) == 14
+    result = suite.runpytest(*PLUGINS, "--tier=ci")
+    result.assert_outcomes(passed=14)
+    assert durations.FILE in result.stdout.str()
 
 
 def test_every_slow_test_runs_if_all_cases_are_requested(suite: pytest.Pytester, monkeypatch) -> None:
