@@ -115,7 +115,9 @@ def _find_unlisted_nodes(view: ClusterView, database: Database, stopping: Sequen
     pods = [pod for pod in _find_serving_pods(view) if pod not in stopping]
     allowed = [pod for pod in pods if pod.address in view.node_ips] or pods
     if database is Database.NB:
-        lists = [nb_leader.node_ips_of(pod) for pod in pods]
+        # If a transfer can end the container of a stopping pod, that container may need the leader to start again.
+        may_restart = can_transfer_stop_leader(view) and nb_leader.is_required_at_start(view)
+        lists = [nb_leader.node_ips_of(pod) for pod in ([*pods, *stopping] if may_restart else pods)]
         allowed = [pod for pod in allowed if all(pod.address in listed for listed in lists)] or allowed
     return [pod.node for pod in pods if pod.node is not None and pod not in allowed]
 

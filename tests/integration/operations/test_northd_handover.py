@@ -166,7 +166,7 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
     """In these schedules, OVSDB chooses the new node to lead nb while an outdated pod runs the active ovn-northd."""
     if not can_control_northd:
         monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
-    spec = replace(SPEC, versions=replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"))
+    spec = replace(SPEC, versions=replace(TODAY, kube_ovn="v1.16.3", ovs="3.1"))
     with closing(Lab(spec, Tape(seed=seed), since=0.0)) as lab:
         lab.sleep(60)
         view = lab.view()
