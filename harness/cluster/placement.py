@@ -5,7 +5,7 @@ See "Assigning Pods to Nodes" and "Taints and Tolerations" in the Kubernetes doc
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Node
@@ -34,6 +34,17 @@ def is_reserved(key: str) -> bool:
     """
     domain = key.rpartition("/")[0]
     return any(f".{domain}".endswith(f".{reserved}") for reserved in _RESERVED_LABEL_DOMAINS) and domain != _KUBE_OVN
+
+
+def find_unlabelled_members(view: ClusterView, addresses: Collection[str]) -> tuple[Node, ...]:
+    """Return the nodes at ``addresses`` that are known to lack ovn-central's label.
+
+    Such a member keeps running, but Kubernetes cannot schedule a replacement for its pod.
+    """
+    if not view.knows(Fact.LABELLED):
+        return ()
+    labelled = view.labelled()
+    return tuple(node for node in view.nodes if node.address in addresses and node not in labelled)
 
 
 def dedicated_label_advice(view: ClusterView) -> str:

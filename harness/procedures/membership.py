@@ -438,6 +438,8 @@ def _is_referenced(view: ClusterView, node: Node) -> bool:
     )
     if listed or old_pods or lookup.is_member(view, node) or node in view.labelled() or _has_incomplete_change(view):
         return True
+    if _has_unlabelled_member(view):
+        return True
     return any(not health.members(view, database) for database in DATABASES)
 
 
@@ -450,7 +452,12 @@ def _is_fully_added(view: ClusterView, node: Node) -> bool:
     ]
     is_listed = node.address in listed and {*address_lists} == {listed} and not _has_incomplete_change(view)
     is_voter = all(health.is_voter(view, database, node.address) for database in DATABASES)
-    return is_listed and is_voter and node in view.labelled()
+    return is_listed and is_voter and node in view.labelled() and not _has_unlabelled_member(view)
+
+
+def _has_unlabelled_member(view: ClusterView) -> bool:
+    """Return whether a node in NODE_IPS lacks the label. A run fails its last step then, so a rerun must not pass."""
+    return bool(placement.find_unlabelled_members(view, lookup.read_node_ips(view)))
 
 
 def find_restartable_pods(view: ClusterView) -> tuple[Pod, ...]:

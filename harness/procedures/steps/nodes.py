@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gi
 from harness.cluster._deferred_lists import can_defer, count_required_members
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
-from harness.cluster.placement import is_reserved
+from harness.cluster.placement import find_unlabelled_members, is_reserved
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
@@ -250,10 +250,16 @@ class ConfirmEnd(ConfirmAddresses):
             if workload.name == CENTRAL and workload.replicas not in (None, len(self.addresses)):
                 seen = f"the replica count of {CENTRAL} is {workload.replicas} instead of {len(self.addresses)}"
                 return f"{seen}: {gitops.describe_external_change(workload)}"
-        for node in view.labelled() if not is_reserved(view.label[0]) else ():
+        return self._find_label_problem(view)
+
+    def _find_label_problem(self, view: ClusterView) -> str | None:
+        """Describe the first difference between the labeled nodes and the members, or return None."""
+        key, value = view.label
+        # The platform restores a reserved label, so the old node may keep it.
+        for node in view.labelled() if not is_reserved(key) else ():
             if node.address not in self.addresses:
-                return (
-                    f"{node.name} has the label {view.label[0]} again: "
-                    f"{gitops.describe_external_change(view.workload(CENTRAL))}"
-                )
+                cause = gitops.describe_external_change(view.workload(CENTRAL))
+                return f"{node.name} has the label {key} again: {cause}"
+        if unlabelled := find_unlabelled_members(view, self.addresses):
+            return f"member {unlabelled[0].name} lacks the label {key}={value}: it was removed outside this run"
         return None

@@ -1072,6 +1072,7 @@ def test_final_check_detects_changes_by_other_clients() -> None:
         ("OVN_DB_IPS", "kube-ovn-controller"): healthy(3, 1).set_env("kube-ovn-controller", "OVN_DB_IPS", "172.18.0.3"),
         ("replica", 4, 3): healthy(3, 1).put_workload("ovn-central", replicas=4),
         (D, LABEL[0]): healthy(3, 1).label(D),
+        (B, LABEL[0]): healthy(3, 1).label(B, None),
         ("172.18.0.5", "nb"): remove_third_member(healthy(3, 1)),
     }
     for data, cluster in changed.items():
