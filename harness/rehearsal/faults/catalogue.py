@@ -225,10 +225,10 @@ def get_fault(name: str) -> NamedFault:
     return SELECTABLE_FAULTS[name]
 
 
-NODE_ROLES = (
-    *(f"{database}-{role}" for database in DATABASES for role in ("leader", "follower")),
-    *("leaver", "newcomer", "first"),
-)
+RAFT_ROLES = tuple(f"{database}-{role}" for database in DATABASES for role in ("leader", "follower"))
+"""The roles that can be vacant for a while, for example during an election."""
+
+NODE_ROLES = (*RAFT_ROLES, "leaver", "newcomer", "first")
 """The roles that can be used instead of a node name.
 
 ``leaver`` is the node being removed, ``newcomer`` is the node being added, and ``first`` is the first node in NODE_IPS.

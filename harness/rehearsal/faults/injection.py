@@ -168,6 +168,8 @@ class FaultInjector(ExecutorWrapper):
         self._view_before_step: ClusterView | None = None
         self._view_before_previous_step: ClusterView | None = None
         self._awaiting_election: list[PlannedFault] = []
+        self._awaiting_role: list[PlannedFault] = []
+        """The faults that were due while no node had their role, for example during a leadership transfer."""
         self._second_operators: list[tuple[InjectedFault, SecondOperator, str]] = []
         self._kicks_until = -1.0
         self._auto_kick_fault: InjectedFault | None = None
@@ -236,6 +238,9 @@ class FaultInjector(ExecutorWrapper):
         self._active_operator_faults.clear()
         self._pending_faults.clear()
         self._awaiting_election.clear()
+        for planned in self._awaiting_role:
+            self._log_missing_role(planned)
+        self._awaiting_role.clear()
 
     def heal(self, choose: Chooser) -> None:
         """End all network, machine and disk faults.
@@ -311,6 +316,7 @@ class FaultInjector(ExecutorWrapper):
         if self._dead:
             raise OperatorDied
         self._inject_at_tolerance()
+        self._inject_awaiting_role()
         view = self._lab.view()
         self._timeline.observe(view)
         if self._active_operator_faults:
@@ -342,6 +348,7 @@ class FaultInjector(ExecutorWrapper):
         def poll() -> T | None:
             if self._dead:
                 raise OperatorDied
+            self._inject_awaiting_role()
             self._run_other_actors()
             self._timeline.observe(self._lab.view())
             return condition()
@@ -351,6 +358,14 @@ class FaultInjector(ExecutorWrapper):
         return self._lab.wait(poll, timeout, reason)
 
     def sleep(self, seconds: float) -> None:
+        interval = self._lab.timing.poll
+        while self._awaiting_role and seconds > interval:
+            self._sleep(interval)
+            seconds -= interval
+            self._inject_awaiting_role()
+        self._sleep(seconds)
+
+    def _sleep(self, seconds: float) -> None:
         if self._is_awaiting_tolerance:
             self._watch.sleep(seconds, self._inject_at_tolerance)
         else:
@@ -398,7 +413,7 @@ class FaultInjector(ExecutorWrapper):
             self._inject(planned)
         if (
             due
-            and not (self._pending_faults or self._awaiting_election)
+            and not (self._pending_faults or self._awaiting_election or self._awaiting_role)
             and all(injected.has_no_effect for injected in self._injected)
         ):
             self._end_without_effect()
@@ -409,6 +424,7 @@ class FaultInjector(ExecutorWrapper):
         is_pending = (
             self._pending_faults
             or self._awaiting_election
+            or self._awaiting_role
             or self._stale_views
             or self._methods_losing_response
             or self._failing_call
@@ -428,6 +444,10 @@ class FaultInjector(ExecutorWrapper):
 
     def _inject(self, planned: PlannedFault) -> None:
         fault, node = fault_catalogue.get_fault(planned.trouble), self._resolve_node(planned)
+        if fault.hands is None and not node and planned.node in fault_catalogue.RAFT_ROLES:
+            self._timeline.log_event(self._lab.now(), f"{fault.name} waits until a node has the role {planned.node}")
+            self._awaiting_role.append(planned)
+            return
         context = fault_context(self._lab.view(), node, is_after_last_step=self._last_step_done)
         injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
         self._injected.append(injected)
@@ -441,6 +461,17 @@ class FaultInjector(ExecutorWrapper):
         else:
             self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
             self._inject_operator_fault(injected, fault.hands)
+
+    def _inject_awaiting_role(self) -> None:
+        """Inject each delayed fault whose role a node has by now."""
+        for planned in tuple(self._awaiting_role):
+            if self._resolve_node(planned):
+                self._awaiting_role.remove(planned)
+                self._inject(planned)
+
+    def _log_missing_role(self, planned: PlannedFault) -> None:
+        message = f"{planned.trouble} was not injected: no node has the role {planned.node}"
+        self._timeline.log_event(self._lab.now(), message)
 
     def _resolve_node(self, planned: PlannedFault) -> str:
         """Return the name of the node that the fault targets, or "" for an operator fault or if no node matches."""
@@ -464,9 +495,7 @@ class FaultInjector(ExecutorWrapper):
 
     def _inject_node_fault(self, named_fault: NamedFault, injected: InjectedFault, node: str) -> None:
         if not node:
-            self._timeline.log_event(
-                self._lab.now(), f"{named_fault.name} was not injected: no node has the role {injected.planned.node}"
-            )
+            self._log_missing_role(injected.planned)
             return
         targets: tuple[str, ...] = (node,)
         if FaultKind.BRIDGE in named_fault.kinds:
