@@ -212,7 +212,7 @@ def _build_change_plan(
         steps.AwaitInOrder(),
     ]
     if old is not None and lookup.has_node_object(view, old):
-        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory))
+        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory, is_down=not old.ready))
         clients += build_monitor_move(view, old.name)
     verb = "add" if old is None else "remove" if new is None else "replace"
     targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]

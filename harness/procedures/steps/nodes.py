@@ -47,11 +47,15 @@ class ClearFiles(Step):
 
     The step waits two minutes for an unresponsive node, which may be booting. It then skips the node, and reports that
     the files must be cleared before the node is labeled again. It also skips a node whose Node object was deleted.
+
+    ``is_down`` means that the node was NotReady when the plan was created. The step does not wait for such a node if it
+    is still NotReady.
     """
 
     node: str
     address: str
     directory: str
+    is_down: bool = optional_field(False)
     heading = "clear the files on {0.node}"
     undone = "not needed: Raft cannot reuse a removed server's files, and they are kept as *.aside-TIME"
     done = "the database files on {0.node} are renamed to *.aside-TIME"
@@ -103,8 +107,11 @@ class ClearFiles(Step):
         def read_files() -> NodeFiles | None:
             return files if (files := executor.files(self.node)).names is not None else None
 
+        # A node that failed during the run may only be rebooting. A node that was down before is unlikely to return.
+        is_still_down = self.is_down and not is_node_ready(view, self.node)
+        timeout = 0.0 if is_still_down else BOOT_TIMEOUT
         try:
-            if not executor.wait(read_files, BOOT_TIMEOUT, f"{self.node} to respond").databases:
+            if not executor.wait(read_files, timeout, f"{self.node} to respond").databases:
                 return Reply(0, "no database files found")
         except WaitTimeout:
             if not is_node_ready(view, self.node):
