@@ -112,8 +112,8 @@ ADDRESS_LISTED = SafetyRule(
 )
 NODE_LABELED = SafetyRule(
     "NODE-LABELED",
-    "A remaining member's pod is deleted only if its node has the ovn-central label, and no unrelated node has it.",
-    _RESTARTS,
+    "A member's pod is deleted, or a change ends, only if that member has the label and no unrelated node has it.",
+    (*_RESTARTS, steps.ConfirmEnd),
     apply="Stops if a member lacks the label, or a node that is not a member has it.",
     guide=_NOT_YET,
     script="Stops if a member lacks the label, or a node that is not a member has it.",

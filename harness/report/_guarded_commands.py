@@ -47,8 +47,22 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> t
         case steps.ConfirmAddresses():
             problem = f"NODE_IPS is not {step.value} -> stop the tool that sets it, then create a new plan"
             test = checks.has_node_ips(view, step.value)
-            return (*commands, _test(rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem))
+            unchanged = _test(rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem)
+            return (*commands, unchanged, *_build_final_label_check(step, view))
     return (*_build_preconditions(step, view), *commands)
+
+
+def _build_final_label_check(step: steps.ConfirmAddresses, view: ClusterView) -> Iterator[str]:
+    """Yield a check that exactly the members have the label, if ``step`` verifies the plan's final state."""
+    # A missing label must not delay a kick, which restores the fault tolerance.
+    if not isinstance(step, steps.ConfirmEnd):
+        return
+    members = [node.name for address in step.addresses if (node := view.node_at(address)) is not None]
+    if not members:
+        return
+    allowed = None if is_reserved(view.label[0]) else members
+    problem = f"a member lacks the {CENTRAL} label, or another node has it -> fix the labels"
+    yield _test(rules.NODE_LABELED, checks.are_labeled(view, members, allowed), "check the node labels", problem)
 
 
 def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:

@@ -86,6 +86,20 @@ def test_expired_lock_does_not_stop_export(route: Route, tmp_path: Path) -> None
     assert OPERATORS[route](replace(task, timeout=FINISH_TIMEOUT))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("route", Route, ids=lambda route: route.name.lower())
+@pytest.mark.parametrize("has_label", [True, False], ids=["labeled", "unlabeled"])
+def test_last_step_passes_only_if_remaining_member_has_label(route: Route, has_label: bool, tmp_path: Path) -> None:
+    lab = Lab(SPEC, Tape())
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", "replace", C, D), view, lab.files)
+    Runner(lab, replace(plan, steps=plan.steps[:-1])).run()
+    if not has_label:
+        lab.label_node(A, lab.label[0], None)
+    last = len(plan.steps)
+    assert OPERATORS[route](Task(lab, plan, view, range(last, last + 1), STOP_TIMEOUT, tmp_path)) == has_label
+
+
 def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
     assert {disturbance.rule for disturbance in DISTURBANCES} == set(RULES)
     assert [str(item) for item in DISTURBANCES if not issubclass(item.step, item.rule.steps)] == []

@@ -69,8 +69,10 @@ def run_script(task: Task) -> bool:
     """Run ``sh plan.sh NUMBER`` in a real shell. The file ends after the task's last step."""
     script = render_script(task.plan, task.plan.forecast(task.view), task.view)
     end = re.search(rf"(?m)^(?:phase {task.numbers.stop} |# {task.numbers.stop}\. )", script)
-    assert end is not None
-    (task.directory / "plan.sh").write_text(script[: end.start()])
+    if task.numbers.stop <= len(task.plan.steps):
+        assert end is not None
+        script = script[: end.start()]
+    (task.directory / "plan.sh").write_text(script)
     with _TimedTerminal(task.lab, task.directory) as terminal:
         terminal.deadline = task.lab.now() + task.timeout
         code = terminal.run(["sh", "plan.sh", str(task.numbers.start)])
