@@ -20,21 +20,44 @@ BACKOFF_RESET_AFTER = 2 * MAX_BACKOFF
 class Backoff:
     """The restart backoff of one container: 0, 10, 20, 40, 80, 160 and then 300 seconds.
 
-    The backoff resets if the container runs for more than ten minutes after a restart.
+    The backoff resets if the container runs for more than ten minutes after a restart. Exits and liveness kills share
+    it.
     """
 
-    __slots__ = ("_last", "_next")
+    __slots__ = ("_ended_at", "_last", "_next")
 
     def __init__(self) -> None:
         self._next = 0.0
         self._last = 0.0
+        self._ended_at: float | None = None
 
     def record_exit(self, now: float) -> float:
         """Record an exit and return the seconds to wait before the restart."""
-        if self._next and now - self._last > BACKOFF_RESET_AFTER:
+        self._expire(now)
+        self._ended_at = now
+        return self._advance(now, wait=self._next)
+
+    def record_liveness_kill(self, now: float) -> float:
+        """Record a kill after failed liveness probes, and return the seconds to wait before the restart.
+
+        The kubelet kills and restarts the container in one pass, with a pod status from before the kill. It therefore
+        measures the backoff from the end of the previous container (``doBackOff`` in kuberuntime_manager.go). If that
+        time has not passed yet, the next pass sees the kill, and the whole backoff starts from there.
+        """
+        self._expire(now)
+        previous_end, self._ended_at = self._ended_at, now
+        if previous_end is None:
+            return 0.0
+        has_passed = now - previous_end >= self._next
+        return self._advance(now, wait=0.0 if has_passed else self._next)
+
+    def _expire(self, now: float) -> None:
+        if now - self._last > BACKOFF_RESET_AFTER:
             self._next = 0.0
-        wait = self._next
-        self._next = min(MAX_BACKOFF, wait * 2) if wait else INITIAL_BACKOFF
+
+    def _advance(self, now: float, *, wait: float) -> float:
+        """Double the backoff for a restart that happens in ``wait`` seconds, and return ``wait``."""
+        self._next = min(MAX_BACKOFF, self._next * 2) if self._next else INITIAL_BACKOFF
         self._last = now + wait
         return wait
 
@@ -211,11 +234,14 @@ class PodWorker:
         if self._killing or self.pod.terminating:
             return
         self._api.record_stop(self.pod, StopReason.EXITED)
-        wait = self._backoff.record_exit(self._api.now())
+        self._schedule_restart(self._backoff.record_exit(self._api.now()), "restart after exit")
+
+    def _schedule_restart(self, wait: float, delay_name: str) -> None:
+        """Restart the container after a backoff of ``wait`` seconds. ``delay_name`` names the kubelet's own delay."""
         if not wait:
-            self._timers.later(self._api.choose_delay("restart after exit"), self._start)
+            self._timers.later(self._api.choose_delay(delay_name), self._start)
             return
-        self._timers.later(self._api.choose_delay("restart after exit"), self._crash_loop)
+        self._timers.later(self._api.choose_delay(delay_name), self._crash_loop)
         self._timers.later(wait + self._api.choose_delay("kubelet looks again"), self._start)
 
     def _crash_loop(self) -> None:
@@ -260,7 +286,7 @@ class PodWorker:
 
     def _kill_unhealthy(self) -> None:
         self._kill()
-        self._timers.later(self._api.choose_delay("restart after liveness"), self._start)
+        self._schedule_restart(self._backoff.record_liveness_kill(self._api.now()), "restart after liveness")
 
     def _set_ready(self, ready: bool) -> None:
         if ready == self.ready == self.pod.ready:

@@ -123,13 +123,36 @@ def test_exited_container_changes_from_completed_to_crash_loop_backoff() -> None
     assert pod.state is ContainerState.WAITING
 
 
-def test_liveness_restarts_have_no_backoff() -> None:
+def measure_liveness_restart_gaps(lab: Lab, count: int) -> list[float]:
+    """Fail the probes on node A until ``count`` more restarts, and return the seconds from each kill to its restart."""
+    pod = lab.pod_on("A")
+    restarts = pod.restarts + count
+    lab.runtime.unhealthy.add("A")
+    lab.clock.wait(lambda: pod.restarts == restarts, 3600)
+    lab.runtime.unhealthy.clear()
+    kills, starts = lab.runtime.times("kill", pod.name)[-count:], lab.runtime.times("start", pod.name)[-count:]
+    return [round(start - kill, 3) for start, kill in zip(starts, kills, strict=True)]
+
+
+def test_liveness_kills_back_off_once_delay_exceeds_time_since_previous_kill() -> None:
+    """The container runs for about 100 s. The ninth kill is over 300 s after the eighth, so it has no backoff."""
+    gaps = measure_liveness_restart_gaps(create_central_lab(), 10)
+    assert gaps == [0.4] * 6 + [167.0, 307.0, 0.4, 307.0]
+
+
+def test_liveness_backoff_resets_after_ten_healthy_minutes() -> None:
+    lab = create_central_lab()
+    assert measure_liveness_restart_gaps(lab, 7)[-1] > 160
+    lab.clock.run(601)
+    assert measure_liveness_restart_gaps(lab, 3) == [0.4] * 3
+
+
+def test_liveness_kills_lengthen_backoff_of_later_exit() -> None:
     lab = create_central_lab()
     pod = lab.pod_on("A")
-    lab.runtime.unhealthy.add("A")
-    lab.clock.wait(lambda: pod.restarts == 6, 900)
-    kills, starts = lab.runtime.times("kill", pod.name), lab.runtime.times("start", pod.name)[1:]
-    assert [round(start - kill, 3) for start, kill in zip(starts, kills, strict=True)] == [0.4] * 6
+    measure_liveness_restart_gaps(lab, 3)
+    lab.runtime.end(lab.runtime.running[pod.name], 0)
+    assert lab.clock.wait(lambda: pod.running) == pytest.approx(27)
 
 
 def test_backoff_resets_after_ten_minutes_of_running() -> None:
