@@ -103,6 +103,10 @@ class KubeOvnProfile:
         agents_see_databases: ovs-ovn also mounts ovn-central's database directory.
         sets_version_compatibility: The start script writes a non-empty OVN_VERSION_COMPATIBILITY to the nb leader, and
             exits if that leader is not in NODE_IPS.
+        rewrites_version_compatibility: If nb already has that option, the script reads it again and then writes it.
+            Otherwise, the script leaves an existing option unchanged.
+        nbctl_probe_interval: The inactivity probe interval of ``ovn-nbctl`` in seconds. It gives up on a frozen server
+            after two intervals.
         rejects_unclustered_file: The start script exits if a file is standalone or is not a database at all.
         replaces_unreadable_file: The start script renames a file that is not a database, and starts without it.
         bootstrap_writes: The databases in which the first node of NODE_IPS sets global options at startup, if it found
@@ -141,6 +145,8 @@ class KubeOvnProfile:
     health_checks_status: bool = True
     checker_period: float = 5.0
     always_compacts: bool = False
+    rewrites_version_compatibility: bool = True
+    nbctl_probe_interval: float = 120.0
 
     @property
     def writes_header(self) -> bool:
@@ -211,6 +217,8 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         health_checks_status=since(11, branches={10: 7}),
         checker_period=5.0 if since(11, 6) else 15.0,
         always_compacts=not since(12, 3, branches={11: 12}),
+        rewrites_version_compatibility=since(13),
+        nbctl_probe_interval=_nbctl_probe_interval(since),
     )
 
 
@@ -238,6 +246,14 @@ def _script_generation(since: _ReleaseComparison) -> ScriptGeneration:
     if since(15, branches={14: 25}):
         return ScriptGeneration.HEADER
     return ScriptGeneration.NO_HEADER
+
+
+def _nbctl_probe_interval(since: _ReleaseComparison) -> float:
+    if since(13):
+        return 120.0  # OVN 24.03 and later set this interval in utilities/ovn-dbctl.c.
+    if since(12, 20):
+        return 60.0  # Kube-OVN patches the default of OVS.
+    return 5.0
 
 
 def _duplicate_leader_policy(since: _ReleaseComparison) -> DuplicateLeader:

@@ -42,6 +42,8 @@ from fake_kube.runtime import Clock, Timer
 
 QUERY_TIMEOUT = 10.0
 CONNECT_TIMEOUT = 30.0
+NBCTL_CONNECT_TIMEOUT = 1.0
+"""The seconds after which ``ovn-nbctl`` gives up on an address that drops its packets (lib/reconnect.c in OVS)."""
 VERSION_COMPATIBILITY = "OVN_VERSION_COMPATIBILITY"
 NO_TLS_KEYS = "ovn-nbctl: database connection failed (Protocol not available)"
 INCOMPLETE_HEADER = "ovsdb-tool: the saved Raft header lacks the cluster ID or the server ID"
@@ -124,7 +126,10 @@ class QueryLeader:
 
 @dataclass(frozen=True, slots=True)
 class QueryClusterIds:
-    """A request for the servers' cluster IDs. The result is a tuple of distinct IDs, empty if no server responds."""
+    """A request for the servers' cluster IDs. The result is a tuple of distinct IDs, empty if no server responds.
+
+    The addresses are queried one after another. Each unresponsive one takes :data:`QUERY_TIMEOUT`.
+    """
 
     db: str
     addresses: tuple[str, ...]
@@ -240,10 +245,12 @@ class WriteGlobal:
 
 @dataclass(frozen=True, slots=True)
 class SetVersionCompatibility:
-    """A leader-only ``ovn-nbctl`` call that sets the NB_Global option ``version_compatibility`` to ``value``.
+    """The leader-only ``ovn-nbctl`` calls that set the NB_Global option ``version_compatibility`` to ``value``.
 
-    The script reads the option and then writes it. Each call tries every address once and does not wait for an
-    election. The result is empty on success, or an error message if none of ``addresses`` is the leader of nb.
+    The script first reads the option, and writes it if that fails or the option is missing. Otherwise, see
+    :attr:`KubeOvnProfile.rewrites_version_compatibility`. Each call tries every address once, in random order, and does
+    not wait for an election. The result is empty on success, or an error message if a call other than the first finds
+    no leader of nb among ``addresses``.
     """
 
     addresses: tuple[str, ...]

@@ -27,6 +27,7 @@ def variables(profile: KubeOvnProfile, election_ms: int = 5000) -> dict[str, str
         "DUPLICATE_STRIKES": str(profile.duplicate_leader.detections_before_restart),
         "INTEGRITY_CHECK": _flag(profile.integrity_check),
         "SETS_VERSION_COMPATIBILITY": _flag(profile.sets_version_compatibility),
+        "REWRITES_VERSION_COMPATIBILITY": _flag(profile.rewrites_version_compatibility),
         "REJECTS_UNCLUSTERED_FILE": _flag(profile.rejects_unclustered_file),
         "REPLACES_UNREADABLE_FILE": _flag(profile.replaces_unreadable_file),
         "BOOTSTRAP_WRITES": " ".join(profile.bootstrap_writes),

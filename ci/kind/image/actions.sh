@@ -149,15 +149,22 @@ start_server() { # start_server DB BOOTSTRAP
 
 await_connected() { ovsdb-client --timeout=30 wait "unix:$(socket "$1")" "${SCHEMA[$1]}" connected >/dev/null 2>&1 || true; }
 
-# Read the option, then write it. Both calls are leader-only, so they fail if nb's leader is not among the addresses.
+# Write the option if it is missing or cannot be read. Some releases also read an existing option again and write it.
+# All calls are leader-only, so they fail if nb's leader is not among the addresses.
 set_version_compatibility() { # set_version_compatibility VALUE IP...
   local value=$1 ip remotes=''
   shift
   for ip; do
     remotes+=,$PROTO:[$ip]:${PORT[nb]}
   done
-  try_command ovn-nbctl "${SSL[@]}" --db="${remotes#,}" get NB_Global . options
-  try_command ovn-nbctl "${SSL[@]}" --db="${remotes#,}" set NB_Global . options:version_compatibility="$value"
+  local nbctl=(ovn-nbctl "${SSL[@]}" --db="${remotes#,}")
+  ERROR=''
+  if [[ $("${nbctl[@]}" get NB_Global . options 2>/dev/null) == *version_compatibility=* ]]; then
+    [ "$REWRITES_VERSION_COMPATIBILITY" = 1 ] || return 0
+    try_command "${nbctl[@]}" get NB_Global . options
+    [ -z "$ERROR" ] || return 0
+  fi
+  try_command "${nbctl[@]}" set NB_Global . options:version_compatibility="$value"
 }
 
 start_northd() { # start_northd [IP...]: without addresses, connect to the local sockets

@@ -472,13 +472,18 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
     def _set_version_compatibility(self, addresses: tuple[str, ...], value: str) -> str:
         """Set ``options:version_compatibility`` in NB_Global through the nb leader, as the start script does.
 
-        Return the error of the write, or "".
+        Return the error of the first call that the script requires to succeed, or "".
         """
         remotes = ",".join(raft_address(address, Database.NB.client_port) for address in addresses)
         # Each unreachable address costs a connection timeout, which has to follow the scaled clock.
         timeout = max(1, math.ceil(script.QUERY_TIMEOUT * len(addresses) * self._scale))
         nbctl = ("ovn-nbctl", f"--timeout={timeout}", f"--db={remotes}")
-        self.processes.run_tool(*nbctl, "get", "NB_Global", ".", "options")
+        read = (*nbctl, "get", "NB_Global", ".", "options")
+        if "version_compatibility=" in self.processes.run_tool(*read).out:
+            if not self._profile.rewrites_version_compatibility:
+                return ""
+            if error := _error_message(self.processes.run_tool(*read)):
+                return error
         return _error_message(
             self.processes.run_tool(*nbctl, "set", "NB_Global", ".", f"options:version_compatibility={value}")
         )

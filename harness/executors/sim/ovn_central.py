@@ -13,6 +13,7 @@ from fake_kube.start_script import HealthFacts, is_central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
+from harness.executors.sim._remote_queries import RemoteQueries
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SimulatedMachine
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         self.is_northd_paused = False
         self._machines = machines
         self._start_time = clock.now()
+        self._queries = RemoteQueries(machine, profile, self._find_reachable, self._call_later)
 
     def _kill_processes(self) -> None:
         self.northd = False
@@ -134,7 +136,9 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         elif isinstance(request, script.WriteGlobal):
             on_result(self._write_global(request.databases))
         elif isinstance(request, script.SetVersionCompatibility):
-            self._connect_to_nb_leader(request.addresses, on_result)
+            self._queries.set_version_compatibility(request.addresses, on_result)
+        elif isinstance(request, script.QueryClusterIds):
+            self._queries.query_cluster_ids(request, on_result)
         elif isinstance(request, script.Serve):
             self.serving = True
         elif isinstance(request, script.StartServer) and (seconds := self.machine.load_seconds(Database(request.db))):
@@ -161,8 +165,6 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
                 return self._rejoin(Database(db), remotes)
             case script.StartServer(db=db):
                 return self.machine.start(Database(db))
-            case script.QueryClusterIds(db=db, addresses=addresses):
-                return self._live_cluster_ids(Database(db), addresses)
             case script.DeleteFile(db=db, header=header) | script.ArchiveFile(db=db, header=header):
                 if header:
                     self.machine.headers.pop(Database(db), None)
@@ -205,50 +207,26 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         cid, sid = self.machine.headers[database]
         return self.machine.join(database, remotes, cid, sid)
 
-    def _live_cluster_ids(self, database: Database, addresses: tuple[str, ...]) -> tuple[str, ...]:
-        cluster_ids: list[str] = []
-        for address in addresses:
-            machine = self._machines.find_by_address(address)
-            status = None
-            if machine is not None and self._machines.is_reachable(self.machine, machine):
-                server = machine.server(database)
-                status = server.status() if server is not None else None
-            if status is not None and status.cid is not None and status.cid not in cluster_ids:
-                cluster_ids.append(status.cid)
-        return tuple(cluster_ids)
+    def _find_reachable(self, address: str) -> SimulatedMachine | None:
+        """Return the machine at ``address``, or None if packets to that address are lost."""
+        machine = self._machines.find_by_address(address)
+        return machine if machine is not None and self._machines.is_reachable(self.machine, machine) else None
 
     def _query_leader(self, request: script.QueryLeader, on_result: ResultCallback) -> None:
-        machine = self._machines.find_by_address(request.address)
-        if machine is None or not machine.powered or not self._machines.is_reachable(self.machine, machine):
-            self._clock.call_later(request.timeout, lambda: on_result(script.LeaderQueryResult.TIMEOUT))
-            return
-        server = machine.server(Database(request.db))
-        if server is None:
-            on_result(script.LeaderQueryResult.REFUSED)
-        elif server.paused:
-            self._clock.call_later(request.timeout, lambda: on_result(script.LeaderQueryResult.TIMEOUT))
-        else:
-            on_result(script.LeaderQueryResult.LEADER if server.is_leader else script.LeaderQueryResult.NOT_LEADER)
+        # A lookup can miss a leader that moves between two queries. The first node of NODE_IPS then bootstraps a second
+        # cluster if it lacks a file. Other nodes only join through another address, so their lookup takes no time.
+        is_first = split_list(self.pod.env.get("NODE_IPS", ""))[:1] == (self.machine.address,)
+        lacks_file = any(database not in self.machine.disks for database in DATABASES)
+        self._queries.query_leader(request, on_result, takes_time=is_first and lacks_file)
 
-    def _connect_to_nb_leader(self, addresses: tuple[str, ...], on_result: ResultCallback) -> None:
-        """Simulate how ovn-nbctl searches ``addresses`` for the nb leader. Pass its error, or "", to ``on_result``.
+    def _call_later(self, seconds: float, callback: Callable[[], None]) -> None:
+        """Run ``callback`` after ``seconds``, unless the container has exited by then."""
 
-        Each address is tried up to twice, because the start script runs ovn-nbctl once to read and once to write.
-        """
-        remaining = iter(addresses * 2)
+        def fire() -> None:
+            if not self.has_exited:
+                callback()
 
-        def try_next(previous: object = None) -> None:
-            if self.has_exited:
-                return
-            if previous is script.LeaderQueryResult.LEADER:
-                on_result("")
-            elif (address := next(remaining, None)) is not None:
-                self._query_leader(script.QueryLeader(address, Database.NB.value), try_next)
-            else:
-                remotes = ",".join(f"tcp:[{host}]:{Database.NB.client_port}" for host in addresses)
-                on_result(f"ovn-nbctl: {remotes}: database connection failed ()")
-
-        try_next()
+        self._clock.call_later(seconds, fire)
 
     def _await_connected(self, request: script.AwaitConnected, on_result: ResultCallback) -> None:
         database = Database(request.db)
