@@ -117,8 +117,8 @@ def test_first_node_without_files_bootstraps_if_leader_moves_during_lookup(does_
     """The leader moves from the last address to one that the lookup has already queried."""
     spec = ClusterSpec(members=3, spares=0, versions=TODAY)
     choice = f"tool starts: {A}"
-    tape = Tape(edits=[Edit(choice, 2, SLOWEST)])
-    lab = Lab(spec, tape)
+    schedule = Tape(edits=[Edit(choice, 2, SLOWEST)])
+    lab = Lab(spec, schedule)
     original = lab.view().leader(NB)[1].cluster_id
     lab.inject(Fault(FaultKind.NODE_DOWN, (A,)))
     lab.inject(Fault(FaultKind.WIPE, (A,)))
@@ -128,10 +128,10 @@ def test_first_node_without_files_bootstraps_if_leader_moves_during_lookup(does_
     lab.wait(lambda: leader(lab, NB) == C, 60, "the last node to become the leader")
     lab.inject(Fault(FaultKind.NODE_UP, (A,)))
     for _ in range(6000):
-        if tape.names.count(choice) >= 2:
+        if schedule.names.count(choice) >= 2:
             break
         lab.sleep(0.01)
-    assert not tape.unused
+    assert not schedule.unused
     if does_leader_move:
         assert lab.move_leadership(NB, C).ok
     lab.sleep(30)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from fake_kube.kubelet import Backoff
 from fake_kube.objects import ContainerState, Object, Phase, ProbeSpec, Selector
 from fake_kube.timers import Timers, WorkQueue
 from tests.support.fake_kube.cluster import DefaultChoices, Lab, SeededChoices, VirtualClock
@@ -138,6 +139,19 @@ def test_liveness_kills_back_off_once_delay_exceeds_time_since_previous_kill() -
     """The container runs for about 100 s. The ninth kill is over 300 s after the eighth, so it has no backoff."""
     gaps = measure_liveness_restart_gaps(create_central_lab(), 10)
     assert gaps == [0.4] * 6 + [167.0, 307.0, 0.4, 307.0]
+
+
+@pytest.mark.parametrize(
+    ("lifetime", "reported"), [(16, [0, 0, 0, 20, 0, 80, 160, 300]), (61, [0, 0, 0, 0, 0, 80])], ids=["16s", "61s"]
+)
+def test_liveness_backoff_matches_real_kubelet(lifetime: int, reported: list[int]) -> None:
+    """``reported`` has the backoff after each kill, as the pod's status showed it on kind with Kubernetes 1.34.3."""
+    backoff, now, waits = Backoff(), 0.0, []
+    for _ in reported:
+        now += lifetime
+        waits.append(backoff.record_liveness_kill(now))
+        now += waits[-1]
+    assert waits == reported
 
 
 def test_liveness_backoff_resets_after_ten_healthy_minutes() -> None:
