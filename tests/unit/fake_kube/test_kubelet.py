@@ -142,16 +142,16 @@ def test_liveness_kills_back_off_once_delay_exceeds_time_since_previous_kill() -
 
 
 @pytest.mark.parametrize(
-    ("lifetime", "reported"), [(16, [0, 0, 0, 20, 0, 80, 160, 300]), (61, [0, 0, 0, 0, 0, 80])], ids=["16s", "61s"]
+    ("kill_times", "reported"),
+    [
+        pytest.param([16, 34, 50, 66, 110, 128, 233, 411], [0, 0, 0, 20, 0, 80, 160, 300], id="runs-16s"),
+        pytest.param([61, 122, 184, 246, 309, 371], [0, 0, 0, 0, 0, 80], id="runs-61s"),
+    ],
 )
-def test_liveness_backoff_matches_real_kubelet(lifetime: int, reported: list[int]) -> None:
+def test_liveness_backoff_matches_real_kubelet(kill_times: list[int], reported: list[int]) -> None:
     """``reported`` has the backoff after each kill, as the pod's status showed it on kind with Kubernetes 1.34.3."""
-    backoff, now, waits = Backoff(), 0.0, []
-    for _ in reported:
-        now += lifetime
-        waits.append(backoff.record_liveness_kill(now))
-        now += waits[-1]
-    assert waits == reported
+    backoff = Backoff()
+    assert [backoff.record_liveness_kill(at) for at in kill_times] == reported
 
 
 def test_liveness_backoff_resets_after_ten_healthy_minutes() -> None:
