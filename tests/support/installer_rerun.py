@@ -173,6 +173,12 @@ def assert_original_cluster(
     cluster: LabExecutor, installed: ClusterView, names: list[str], rows: dict[Database, set[str]]
 ) -> None:
     """Assert that exactly these nodes run the original clusters with all ``rows``, and that every list names them."""
+
+    def are_deleted_pods_gone() -> bool:
+        return not any(pod.terminating for pod in cluster.view().pods_of(CENTRAL))
+
+    # Kubernetes can take over a minute to remove the object of a pod that the last rollout replaced.
+    cluster.wait(are_deleted_pods_gone, 120.0, "the deleted ovn-central pods to disappear")
     view = cluster.view()
     hosts = sorted(view.node(name).address for name in names)
     for database in DATABASES:
