@@ -213,7 +213,7 @@ def _build_change_plan(
         steps.AwaitInOrder(),
     ]
     if old is not None and lookup.has_node_object(view, old):
-        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory))
+        plan_steps.append(steps.ClearFiles(old.name, old.address, view.directory, is_down=not old.ready))
         clients += build_monitor_move(view, old.name)
     verb = "add" if old is None else "remove" if new is None else "replace"
     targets = [lookup.to_target(node) if node is not None else None for node in (old, new)]
@@ -440,6 +440,8 @@ def _is_referenced(view: ClusterView, node: Node) -> bool:
     )
     if listed or old_pods or lookup.is_member(view, node) or node in view.labelled() or _has_incomplete_change(view):
         return True
+    if _has_unlabelled_member(view):
+        return True
     return any(not health.members(view, database) for database in DATABASES)
 
 
@@ -452,7 +454,12 @@ def _is_fully_added(view: ClusterView, node: Node) -> bool:
     ]
     is_listed = node.address in listed and {*address_lists} == {listed} and not _has_incomplete_change(view)
     is_voter = all(health.is_voter(view, database, node.address) for database in DATABASES)
-    return is_listed and is_voter and node in view.labelled()
+    return is_listed and is_voter and node in view.labelled() and not _has_unlabelled_member(view)
+
+
+def _has_unlabelled_member(view: ClusterView) -> bool:
+    """Return whether a node in NODE_IPS lacks the label. A run fails its last step then, so a rerun must not pass."""
+    return bool(placement.find_unlabelled_members(view, lookup.read_node_ips(view)))
 
 
 def find_restartable_pods(view: ClusterView) -> tuple[Pod, ...]:

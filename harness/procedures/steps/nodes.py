@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gi
 from harness.cluster._deferred_lists import can_defer, count_required_members
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
-from harness.cluster.placement import is_reserved
+from harness.cluster.placement import find_unlabelled_members, is_reserved
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
@@ -47,11 +47,15 @@ class ClearFiles(Step):
 
     The step waits two minutes for an unresponsive node, which may be booting. It then skips the node, and reports that
     the files must be cleared before the node is labeled again. It also skips a node whose Node object was deleted.
+
+    ``is_down`` means that the node was NotReady when the plan was created. The step does not wait for such a node if it
+    is still NotReady.
     """
 
     node: str
     address: str
     directory: str
+    is_down: bool = optional_field(False)
     heading = "clear the files on {0.node}"
     undone = "not needed: Raft cannot reuse a removed server's files, and they are kept as *.aside-TIME"
     done = "the database files on {0.node} are renamed to *.aside-TIME"
@@ -103,8 +107,11 @@ class ClearFiles(Step):
         def read_files() -> NodeFiles | None:
             return files if (files := executor.files(self.node)).names is not None else None
 
+        # A node that failed during the run may only be rebooting. A node that was down before is unlikely to return.
+        is_still_down = self.is_down and not is_node_ready(view, self.node)
+        timeout = 0.0 if is_still_down else BOOT_TIMEOUT
         try:
-            if not executor.wait(read_files, BOOT_TIMEOUT, f"{self.node} to respond").databases:
+            if not executor.wait(read_files, timeout, f"{self.node} to respond").databases:
                 return Reply(0, "no database files found")
         except WaitTimeout:
             if not is_node_ready(view, self.node):
@@ -250,10 +257,16 @@ class ConfirmEnd(ConfirmAddresses):
             if workload.name == CENTRAL and workload.replicas not in (None, len(self.addresses)):
                 seen = f"the replica count of {CENTRAL} is {workload.replicas} instead of {len(self.addresses)}"
                 return f"{seen}: {gitops.describe_external_change(workload)}"
-        for node in view.labelled() if not is_reserved(view.label[0]) else ():
+        return self._find_label_problem(view)
+
+    def _find_label_problem(self, view: ClusterView) -> str | None:
+        """Describe the first difference between the labeled nodes and the members, or return None."""
+        key, value = view.label
+        # The platform restores a reserved label, so the old node may keep it.
+        for node in view.labelled() if not is_reserved(key) else ():
             if node.address not in self.addresses:
-                return (
-                    f"{node.name} has the label {view.label[0]} again: "
-                    f"{gitops.describe_external_change(view.workload(CENTRAL))}"
-                )
+                cause = gitops.describe_external_change(view.workload(CENTRAL))
+                return f"{node.name} has the label {key} again: {cause}"
+        if unlabelled := find_unlabelled_members(view, self.addresses):
+            return f"member {unlabelled[0].name} lacks the label {key}={value}: it was removed outside this run"
         return None
