@@ -348,6 +348,13 @@ class ElectionTimers(Protocol):
         """Store a timer in an annotation of the ovn-central Deployment, or remove the annotation for None."""
 
 
+class LogCompaction(Protocol):
+    """An optional method that replaces a server's Raft log with a snapshot."""
+
+    def compact_log(self, database: Database, via: str) -> Reply:
+        """Send ``ovsdb-server/compact`` to the server on ``via``. The request crashes a server that is joining."""
+
+
 class NorthdControl(Protocol):
     """An optional method that decides which ovn-northd is active. It changes neither Raft nor Kubernetes."""
 
@@ -419,6 +426,13 @@ def find_port_access(executor: object) -> PortAccess | None:
     """Return ``executor`` if both it and the executor behind any wrappers implement :class:`PortAccess`."""
     if all(find_optional_method(layer, PortAccess.query_ports) for layer in (executor, _unwrap(executor))):
         return cast(PortAccess, executor)
+    return None
+
+
+def find_log_compaction(executor: object) -> LogCompaction | None:
+    """Return ``executor`` if both it and the executor behind any wrappers implement :class:`LogCompaction`."""
+    if all(find_optional_method(layer, LogCompaction.compact_log) for layer in (executor, _unwrap(executor))):
+        return cast(LogCompaction, executor)
     return None
 
 

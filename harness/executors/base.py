@@ -449,6 +449,9 @@ class ClusterExecutor(Backend, ABC):
     def move_leadership(self, database: Database, via: str) -> Reply:
         return self.send_command(database, via, "cluster/failure-test", "transfer-leadership")
 
+    def compact_log(self, database: Database, via: str) -> Reply:
+        return self.send_command(database, via, "ovsdb-server/compact", database.schema)
+
     def set_election_timer(self, database: Database, via: str, milliseconds: int) -> Reply:
         return self.send_command(database, via, "cluster/change-election-timer", database.schema, str(milliseconds))
 

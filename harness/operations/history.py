@@ -21,6 +21,7 @@ from harness.operations._deleted_nodes import find_deleted_old_node, with_inferr
 from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
 from harness.operations._step_records import find_author
+from harness.procedures._bootstrap_advice import compact_before_start
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures._remedy import Remedy, describe_impasse
 from harness.procedures.advice_tags import NeedsAccess
@@ -158,7 +159,9 @@ def _describe_stopped_change(
     state += _describe_cleanup(record)
     if obstacle is not None and (first := _advise_on_failed_nodes(record, view)):
         all_nodes = tuple(node.name for node in view.nodes)
-        return IncompleteChange(f"{describe_run(record)}; {state}", "ovnswap resume", nodes=all_nodes, first=first)
+        fix = compact_before_start(view, Remedy(first))
+        seen = f"{describe_run(record)}; {state}"
+        return IncompleteChange(seen, "ovnswap resume", nodes=all_nodes, first=fix.text, commands=fix.commands)
     rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if _is_reversible(record, view) else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
     change = IncompleteChange(f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes)

@@ -8,15 +8,16 @@ stuck in ``joining``.
 
 from __future__ import annotations
 
-from harness.cluster import CENTRAL, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster._restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import NothingToDo
 from harness.procedures._outage_notes import add_stop_notes
+from harness.procedures._recovery.compaction import add_compaction, is_compaction_unfinished
 from harness.procedures._recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures._recovery.decide import decide
-from harness.procedures._recovery.decisions import Reconcile, Refuse, Rejoin
+from harness.procedures._recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
 from harness.procedures._recovery.facts import CopiesAhead, CopyChoice, gather_facts
 from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.losses import DatabaseLoss
@@ -47,14 +48,20 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     try:
         decision = decide(facts)
     except NothingToDo:
-        if not replaced or earlier is None or earlier.verb != PlanVerb.RECOVER:
-            raise
-        return add_final_steps(view, _plan_after_start(view, earlier.node), replaced)
+        is_resumed = earlier is not None and earlier.verb == PlanVerb.RECOVER
+        if replaced and earlier is not None and is_resumed:
+            plan = add_compaction(view, _plan_after_start(view, earlier.node), replaced)
+            return add_final_steps(view, plan, replaced)
+        if all(map(view.leader, DATABASES)) and is_compaction_unfinished(facts, is_resumed=is_resumed):
+            return add_compaction(view, _plan_compaction(view), ())
+        raise
     assert_no_newer_copy_is_discarded(facts, decision)
     plan = build_recovery_plan(facts, decision)
     if isinstance(decision, Refuse):
         return plan
     replaced |= {selection.database for selection in decision.selections if selection.is_rebuilt}
+    if not isinstance(decision, CleanUp):  # A cleanup changes no member.
+        plan = add_compaction(view, plan, replaced)
     if isinstance(decision, Rejoin | Reconcile):  # Clients may have written to a copy that the plan discards.
         replaced |= {selection.database for selection in decision.selections if selection.discarded}
     return add_stop_notes(view, add_final_steps(view, plan, replaced))
@@ -66,4 +73,11 @@ def _plan_after_start(view: ClusterView, copy: str) -> Plan:
     # If a node failed before its pod was added, a later restart could place a member's pod on that node instead.
     labeled = len(view.labelled())
     scale = [Scale(CENTRAL, labeled)] if lookup.require_central(view).replicas < labeled <= len(view.node_ips) else []
-    return create_plan(node, scale, "the databases are already recovered, so only their clients are updated")
+    return create_plan(node, scale, "the databases are already recovered, so only the final steps remain")
+
+
+def _plan_compaction(view: ClusterView) -> Plan:
+    """Return the plan, still without steps, for a recovery that was interrupted before it compacted the logs."""
+    node = view.node_at(view.node_ips[0]) if view.node_ips else None
+    order = "the databases are already recovered, but members still keep the bootstrap snapshot"
+    return create_plan(node or view.nodes[0], (), order)

@@ -16,6 +16,7 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
+from harness.procedures._bootstrap_advice import compact_before_start
 from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy, describe_impasse
 from harness.procedures.advice_tags import (
     Advice,
@@ -207,7 +208,10 @@ class RemedyFinder:
         """Return ``check`` with a suggested fix. Keep its own advice if that already describes a manual fix."""
         if not needs_remedy(check):
             return check
-        return explain_failure(self._original_view, check, self._suggest_fix(check).apply_to(check))
+        remedy = self._suggest_fix(check)
+        if remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE):
+            remedy = compact_before_start(self._original_view, remedy)
+        return explain_failure(self._original_view, check, remedy.apply_to(check))
 
     def _suggest_fix(self, check: Check) -> Remedy:
         remedy = self._find_remedy(check, set())

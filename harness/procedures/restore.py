@@ -22,6 +22,7 @@ from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
 from harness.procedures._outage_notes import add_stop_notes, describe_outage
+from harness.procedures._recovery.compaction import add_compaction
 from harness.procedures._recovery.facts import is_stopped
 from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.plan_parts import check_installation
@@ -202,7 +203,7 @@ def _plan_offline(view: ClusterView, stage: StageBackup, backup_bytes: int, note
     checks += size.detect_warnings(view)
     order = f"offline restore: stop {CENTRAL}, and bootstrap {database} from the backup on {first.name} ({reason})"
     outage = describe_outage(database, backup_bytes)
-    plan = _create_plan(first, plan_steps, order, [*notes, outage], checks)
+    plan = add_compaction(view, _create_plan(first, plan_steps, order, [*notes, outage], checks), [database])
     return add_stop_notes(view, _add_last_steps(view, plan, [database]))
 
 

@@ -16,6 +16,7 @@ from harness.executor import (
     ElectionTimers,
     Executor,
     LabExecutor,
+    LogCompaction,
     NodeCommands,
     PortAccess,
     Reply,
@@ -129,6 +130,7 @@ class ExecutorWrapper:
 
     kick = _intercepted(Executor.kick)
     move_leadership = _intercepted(Executor.move_leadership)
+    compact_log = _intercepted(LogCompaction.compact_log)
     set_election_timer = _intercepted(ElectionTimers.set_election_timer)
     save_election_timer = _intercepted(ElectionTimers.save_election_timer)
     label_node = _intercepted(Executor.label_node)

@@ -237,6 +237,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             reply = process.kick(command[2])
         elif command[0] == "cluster/change-election-timer":
             reply = process.change_election_timer(int(command[2]))
+        elif command[0] == "ovsdb-server/compact":
+            reply = self._machine(node).compact(database)
         else:
             reply = process.transfer_leadership()
         return Reply(reply.code, reply.text)

@@ -12,7 +12,7 @@ from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualCloc
 from fake_raft.disk import CommitRecord
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries, find_gap
-from fake_raft.process import Journal
+from fake_raft.process import CommandReply, Journal
 from harness.cluster import DATABASES, Database, DatabaseCopy
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
@@ -195,14 +195,15 @@ class SimulatedMachine(BaseMachine):
             world.network.on_server_change(address)  # The process reported its start before it was listed here.
         return ""
 
-    def compact(self, database: Database) -> None:
+    def compact(self, database: Database) -> CommandReply:
         """Run ``ovsdb-server/compact``, which replaces whatever is at the database path with a new snapshot."""
         server = self.server(database)
         if server is None or server.is_busy:  # The leader checker waits for a busy server, so requests do not pile up.
-            return
+            return CommandReply(1, "the server does not respond")
         is_detached = self.disks.get(database) is not server.disk
         old_file = server.disk.clone() if is_detached else None
-        has_snapshot = server.compact().code == 0 and not self.full
+        reply = server.compact()
+        has_snapshot = reply.code == 0 and not self.full
         if has_snapshot and self.world.size_model is not None:
             self.world.size_model.compact(server, database)
         if has_snapshot and is_detached:
@@ -213,6 +214,7 @@ class SimulatedMachine(BaseMachine):
             self.disks[database] = server.disk
         if not server.alive:
             self.start(database)  # ovn-ctl runs the server with --monitor, which restarts it after a crash.
+        return reply
 
     def kill_all(self) -> None:
         """SIGKILL both servers."""

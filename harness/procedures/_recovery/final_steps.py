@@ -18,9 +18,7 @@ def add_final_steps(view: ClusterView, plan: Plan, databases: Collection[Databas
     """Return ``plan`` with the steps that must follow the replacement of ``databases``, where it lacks them."""
     if not databases:
         return plan
-    start = len(plan.steps)
-    while start and _changes_only_clients(plan.steps[start - 1]):
-        start -= 1
+    start = find_client_steps(plan)
     existing = plan.steps[start:]
     missing: list[Step] = []
     if Database.NB in databases:
@@ -34,6 +32,14 @@ def add_final_steps(view: ClusterView, plan: Plan, databases: Collection[Databas
         if client.kind == "Deployment" and not is_restarted:
             missing += [steps.RestartWriter(client.app), steps.AwaitClients(client.name)]
     return replace(plan, steps=(*plan.steps[:start], *missing, *existing))
+
+
+def find_client_steps(plan: Plan) -> int:
+    """Return the index from which the steps of ``plan`` change only clients."""
+    start = len(plan.steps)
+    while start and _changes_only_clients(plan.steps[start - 1]):
+        start -= 1
+    return start
 
 
 def _changes_only_clients(step: Step) -> bool:

@@ -17,12 +17,15 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, ONLINE, RunRecord
 from harness.errors import Refused
 from harness.procedures import steps
+from harness.procedures._bootstrap_advice import compact_before_start
+from harness.procedures._recovery.compaction import add_compaction
 from harness.procedures._recovery.decide_rebuild import arrange_cluster
 from harness.procedures._recovery.facts import RecoveryFacts, gather_facts, is_host_ready, is_stopped
 from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import check_installation, create_plan
 from harness.procedures._recovery.plan_rebuild import build_server_steps
+from harness.procedures._remedy import Remedy
 from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
@@ -42,6 +45,7 @@ def plan_remaining_restore(
     database = Database(record.spare)
     if record.method == OFFLINE:
         plan = _plan_offline(gather_facts(view, (), "", inspect_files), record, target, accepts_loss=accepts_loss)
+        plan = add_compaction(view, plan, [database])
     else:
         plan = create_plan(target, [steps.AwaitInOrder(_find_absent_hosts(view))], "the backup is not written again")
     if record.method != ONLINE or database is Database.NB:
@@ -117,10 +121,12 @@ def _require_enough_nodes(facts: RecoveryFacts, database: Database) -> None:
     view = facts.view
     down = [view.name_at(host) for host in view.node_ips if not is_host_ready(view, host)]
     if len(view.node_ips) - len(down) < health.majority(len(view.node_ips)):
+        start = f"start {join_names(down)} again, then run ovnswap resume; otherwise: ovnswap apply recover"
+        fix = compact_before_start(view, Remedy(start))
         raise Refused(
             f"the restore cannot continue without {join_names(down)}",
             why="the remaining nodes are too few for quorum",
-            todo=f"start {join_names(down)} again, then run ovnswap resume; otherwise: ovnswap apply recover",
+            todo=fix.text + (" (ovnswap status -v shows the commands)" if fix.commands else ""),
         )
     for name in (view.name_at(host) for host in view.node_ips if is_host_ready(view, host)):
         files = facts.files.get(name)

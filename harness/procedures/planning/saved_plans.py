@@ -7,9 +7,14 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder, RemoveOutdatedPorts
+from harness.procedures.steps import AwaitInOrder, CompactLog, RemoveOutdatedPorts
 from harness.procedures.steps._restore import FollowUp
 from harness.util.tagged_text import tag
+
+_NO_COMPACTION_NOTE = (
+    "this saved plan does not compact the logs, so the members keep the bootstrap snapshot, which can split the "
+    "cluster. Create a new plan, or run ovnswap apply recover afterwards, which then only compacts them"
+)
 
 
 def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Plan:
@@ -26,7 +31,13 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
         saved_plan = replace(saved_plan, order=new_plan.order, notes=new_plan.notes)
     if RemoveOutdatedPorts() in new_plan.steps and RemoveOutdatedPorts() not in saved_plan.steps:
         saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _warn_about_ports(view)))))
+    if _compacts(new_plan) and not _compacts(saved_plan):
+        saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _NO_COMPACTION_NOTE))))
     return replace(saved_plan, checks=new_plan.checks)
+
+
+def _compacts(plan: Plan) -> bool:
+    return any(isinstance(step, CompactLog) for step in plan.steps)
 
 
 def _warn_about_ports(view: ClusterView) -> str:
@@ -48,7 +59,8 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     changed = {
         tuple(getattr(step, name, None) for name in ("database", "address", "digest"))
         for step in plan.steps
-        if not step.read_only
+        # Earlier releases did not compact, and a server can compact by itself after the plan was saved.
+        if not step.read_only and not isinstance(step, CompactLog)
     }
     if plan.verb == PlanVerb.RESTORE:  # An online restore of an earlier release has no steps for the clients.
         changed.discard((None, None, None))

@@ -10,6 +10,7 @@ shows how to use the steps in your own procedure. The classes' docstrings are pu
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
 from harness.procedures.steps._command import RunCommand
+from harness.procedures.steps._compaction import CompactLog
 from harness.procedures.steps._ports import RemoveOutdatedPorts
 from harness.procedures.steps._restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
@@ -84,6 +85,7 @@ __all__ = [
     "CheckDirectory",
     "CheckStatus",
     "ClearFiles",
+    "CompactLog",
     "CompareBackup",
     "ConfirmAddresses",
     "ConfirmEnd",

@@ -53,3 +53,42 @@ try_reset_controller() {
     ovn-appctl -t ovn-controller sb-cluster-state-reset >/dev/null 2>&1 ||
     echo 'ovn-controller is not responding'
 }
+
+# compact_log nb|sb [DOWN_IP...]: compact the log on every member, so that no
+# server keeps the bootstrap snapshot, which lists only the first member. The
+# leader comes last, because a long compaction can cause an election.
+compact_log() (
+  db=$1 schema=OVN_Northbound
+  [ "$db" = nb ] || schema=OVN_Southbound
+  shift
+  asked=voter
+  in_order "$@" || exit
+  leader=$(ask "$db" | read_raft leader)
+  nodes=$(ask "$db" | awk '$1 == "@" { node = $3 }
+    $0 == "Status: cluster member" { print node }')
+  [ -n "$leader" ] && [ -n "$nodes" ] || fail "failed to query the $db servers"
+  for node in $(echo "$nodes" | grep -vxF "$leader") "$leader"; do
+    until_so 300 "the compaction of $db on $node" try_compact "$node" &&
+      in_order "$@" || exit
+  done
+)
+
+# try_compact NODE: compact the log of $db on NODE, or print a reason to wait.
+try_compact() (
+  pod=$(pod_on "$1")
+  appctl="ovn-appctl -t /var/run/ovn/ovn${db}_db.ctl"
+  # shellcheck disable=SC2086 # Split $appctl into a command and arguments.
+  status=$(k exec "$pod" -c ovn-central -- $appctl cluster/status $schema 2>&1)
+  # The request crashes a joining server. A snapshot covers only the applied
+  # entries, which must include the current membership.
+  for line in 'Status: cluster member' 'Entries not yet applied: 0'; do
+    echo "$status" | grep -qxF "$line" ||
+      query_failed "the server does not report '$line'"
+  done
+  # shellcheck disable=SC2086
+  reply=$(k exec "$pod" -c ovn-central -- \
+    $appctl ovsdb-server/compact $schema 2>&1) && exit
+  # The server refuses if it has no entries since its last compaction.
+  case $reply in *'duplicate snapshot'*) exit 0 ;; esac
+  query_failed "$reply"
+)

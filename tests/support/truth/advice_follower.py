@@ -14,6 +14,7 @@ import shlex
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 
 from harness.addons.pasted.collect import node_script
 from harness.cluster.faults import FaultKind
@@ -68,6 +69,8 @@ ALTERNATIVE_BOUNDARY = re.compile(
 """Matches the boundary between two alternatives in a piece of advice."""
 START_NODES = re.compile(r"\bstart (?!script)((?:[\w.-]+, )*[\w.-]+ and [\w.-]+|.+?)(?: again|[,;])")
 """Matches advice to start one node or a list of nodes."""
+COMPACT_FIRST = re.compile(r"compact the logs of the running members.*?\. Then (?P<rest>.*)")
+"""Matches advice whose first commands must run before the rest of it."""
 NO_COPY_ADVICE = re.compile("bootstrap (?:empty databases|an empty nb)")
 OUTPUT_REQUEST = re.compile(r"add the output (?:of th(?:is|ese) commands? )?to the input")
 """Matches advice that asks for the output of the commands listed below it."""
@@ -300,6 +303,10 @@ class AdviceFollower:
             self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
         if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
             return self.compare_files(advice.commands, depth)
+        if compaction := COMPACT_FIRST.match(advice.text):
+            commands = list(takewhile(lambda line: "ovsdb-server/compact" in line, advice.commands))
+            self.run_commands(commands, advice, depth)
+            advice = replace(advice, text=compaction["rest"], commands=advice.commands[len(commands) :])
         choice = DATA_CHOICE.search(advice.text) or MISSING_DATA.search(advice.text)
         if choice and self.is_running_cluster_empty(choice["node"]):
             self.outcome.requests.append("choose the authoritative copy")
