@@ -32,6 +32,20 @@ def find_processes_in(directory: str) -> list[list[str]]:
     return [arguments for arguments in command_lines if any(directory in argument for argument in arguments)]
 
 
+def run_script(script: Path, installation: ovs_installations.Installation, directory: str, **variables: str):
+    """Run the script from standard input, as if it were pasted."""
+    return subprocess.run(
+        [*installation.prefix, "bash"],
+        input=script.read_text(encoding="utf-8"),
+        env={**os.environ, "TMPDIR": directory, **variables},
+        cwd=directory,
+        capture_output=True,
+        text=True,
+        timeout=600,
+        check=False,
+    )
+
+
 @pytest.mark.needs_other_ovs
 @pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.parametrize("suite", [ovs_installations.HOST, *ovs_installations.SUITES])
@@ -39,24 +53,25 @@ def find_processes_in(directory: str) -> list[list[str]]:
 def test_reproduction_gives_documented_result_and_cleans_up(script, suite):
     """If OVS has fixed a finding, this test fails. Update the affected versions here and on the page."""
     installation = ovs_installations.require_installation(suite)
-    # The script is read from standard input, as if it were pasted. pytest's tmp_path is too long for Unix sockets.
+    # pytest's tmp_path is too long for Unix sockets.
     with tempfile.TemporaryDirectory() as directory:
-        result = subprocess.run(
-            [*installation.prefix, "bash"],
-            input=script.read_text(encoding="utf-8"),
-            env={**os.environ, "TMPDIR": directory},
-            cwd=directory,
-            capture_output=True,
-            text=True,
-            timeout=600,
-            check=False,
-        )
+        result = run_script(script, installation, directory)
         print(result.stdout, result.stderr)
         assert installation.version in result.stdout
         assert result.returncode == (AFFECTED if is_affected(script, installation.version) else NOT_AFFECTED)
         assert ("BUG:" in result.stdout) == (result.returncode == AFFECTED)
         assert list(Path(directory).iterdir()) == []
         assert find_processes_in(directory) == []
+
+
+@pytest.mark.needs_other_ovs
+@pytest.mark.usefixtures("real_ovsdb")
+@pytest.mark.parametrize("suite", [ovs_installations.HOST, *ovs_installations.SUITES])
+def test_first_member_rejoins_after_compaction(suite):
+    script = next(script for script in SCRIPTS if script.stem == "first-member-leads-alone")
+    with tempfile.TemporaryDirectory() as directory:
+        result = run_script(script, ovs_installations.require_installation(suite), directory, COMPACT="1")
+    assert result.returncode == NOT_AFFECTED, result.stdout + result.stderr
 
 
 def test_findings_page_links_to_every_reproduction():
