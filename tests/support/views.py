@@ -64,6 +64,7 @@ class Raft:
     servers: list[Server]
     leader: str | None = None
     term: int = 7
+    log_start: int = 2
     log_end: int = 500
     elected_at: int = 400
     uncommitted: int = 0
@@ -94,7 +95,7 @@ class Raft:
         """Return the status of ``server``. It is cached until the state changes, because tests poll it often."""
         servers = tuple((s.sid, s.address, s.node, s.running, s.status, s.behind) for s in self.servers)
         counters = (self.term, self.log_end, self.elected_at, self.uncommitted, self.adding, self.removing)
-        state = (self.leader, counters, servers)
+        state = (self.leader, self.log_start, counters, servers)
         if state != self._state:
             self._state, self._statuses = state, {}
         key = (server.sid, server.address, server.status, server.behind)
@@ -118,7 +119,7 @@ class Raft:
             leader="self" if leads else (leader.sid4 if leader else "unknown"),
             vote="self" if leads else (leader.sid4 if leader else "unknown"),
             election_timer=5000,
-            log_start=2,
+            log_start=self.log_start,
             log_end=self.log_end - server.behind,
             uncommitted=self.uncommitted if leads else 0,
             adding=self.adding if leads else (),
@@ -210,6 +211,12 @@ class Cluster:
     def label(self, name: str, value: str | None = LABEL[1]) -> Cluster:
         labels = {key: old for key, old in self.node(name).labels.items() if key != LABEL[0]}
         return self.put_node(name, labels=labels if value is None else {**labels, LABEL[0]: value})
+
+    def compact(self) -> Cluster:
+        """Replace the bootstrap snapshot on every server."""
+        for raft in self.raft.values():
+            raft.log_start = raft.elected_at
+        return self
 
     def crash(self, name: str) -> Cluster:
         """Stop the servers on ``name``, and mark its pod as not Ready."""

@@ -67,7 +67,6 @@ class CompactLog(Step):
     heading = "compact the log of {0.database} on every member"
     undone = "nothing to undo: compaction changes no rows"
     done = "no {0.database} server reports a Log: that starts at 2"
-    unseen = True
     phase = PlanPhase.RECOVER
 
     def called(self, now: ClusterView, *, first: bool) -> str:
@@ -76,15 +75,16 @@ class CompactLog(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         statuses = lines.query_all_statuses(self.database, view.namespace)
         healthy = f"{statuses}  # {CONDITION_PREFIX}every running server is a cluster member and knows the leader"
+        caught_up = f"{healthy}, and has applied all entries"
         commands = []
         for role in ("follower", "leader"):
             is_member_in_role = f"grep -Ec '^(Status: cluster member|Role: {role})$' | grep -qx 2"
             compact = format_compaction(view, Expression("$p"), self.database, is_member_in_role)
-            commands += [healthy, lines.in_each_pod(view.namespace, compact)]
-        return (*commands, healthy)
+            commands += [caught_up, lines.in_each_pod(view.namespace, compact)]
+        return (*commands, f"{healthy}, and no Log: starts at 2")
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-        return not any(keeps_bootstrap_snapshot(status) for _, status in view.statuses(self.database))
+        return not any(keeps_bootstrap_snapshot(status) for _, status in self._list_members(view))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         compaction = find_log_compaction(executor)

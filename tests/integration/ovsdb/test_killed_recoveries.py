@@ -22,7 +22,7 @@ from harness.rehearsal.verdict import Verdict
 pytestmark = [pytest.mark.usefixtures("real_ovsdb"), pytest.mark.sampled("killed recoveries", 12)]
 SECOND, THIRD = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 RECOVERIES = {
-    "recover": (PlanRequest("guarded", "recover", ""), (("wipe", SECOND), ("wipe", THIRD)), 29),
+    "recover": (PlanRequest("guarded", "recover", ""), (("wipe", SECOND), ("wipe", THIRD)), 31),
     "repair": (PlanRequest("guarded", "repair", SECOND), (("kicked", SECOND),), 6),
     "readdress": (PlanRequest("guarded", "readdress", SECOND), (("new-address", SECOND),), 23),
 }

@@ -16,7 +16,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, r
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder, Remove, RollNextPod, Step
+from harness.procedures.steps import AwaitInOrder, CompactLog, Remove, RollNextPod, Step
 from harness.procedures.steps.leadership import find_leader_hosts
 from harness.report.plan_commands import CommandLine, step_commands
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
@@ -246,6 +246,8 @@ class PlanOperator:
             raise Stopped(f"{command}: {result.out.strip()}")
         if printed := re.fullmatch(r"then run the printed command on (\S+)", line.until):
             run_on_node(self._lab, printed[1], result.out)
+        elif line.until and isinstance(step, CompactLog):
+            self._poll(partial(self._pending, step), CONDITION_TIMEOUT, line.until)
         elif not self._check_output(line.until, result.out) and line.until and not isinstance(step, AwaitInOrder):
             self._wait_for_condition(line.until)
 

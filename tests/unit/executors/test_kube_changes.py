@@ -65,6 +65,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "kick": (Database.NB, "n1", "abcd"),
     "move_leadership": (Database.NB, "n1"),
     "control_northd": ("n1", "pause", "resume"),
+    "compact_log": (Database.NB, "n1"),
     "set_election_timer": (Database.NB, "n1", 10_000),
     "save_election_timer": (Database.NB, 5000),
     "label_node": ("n1", "kube-ovn/role", None),

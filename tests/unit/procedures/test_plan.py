@@ -26,6 +26,7 @@ from harness.procedures.steps import (
     Remove,
     RunCommand,
     Scale,
+    ScaleMonitor,
     SetEnv,
     ShowStatus,
     Step,
@@ -106,7 +107,10 @@ def test_plan_round_trips_through_json(steps: list[Step]) -> None:
 @given(st.lists(any_step(), min_size=1, max_size=5), st.lists(any_step(), min_size=1, max_size=5))
 def test_digests_are_equal_only_if_steps_are_equal(first_steps: list[Step], second_steps: list[Step]) -> None:
     first, second = (Plan("guarded", "remove", None, None, tuple(steps)) for steps in (first_steps, second_steps))
-    assert (first.digest == second.digest) == (first_steps == second_steps)
+    first_hashed, second_hashed = (
+        [step for step in plan.steps if not isinstance(step, MoveMonitor | ScaleMonitor)] for plan in (first, second)
+    )
+    assert (first.digest == second.digest) == (first_hashed == second_hashed)
 
 
 def test_digest_is_stable_and_ignores_order_description() -> None:

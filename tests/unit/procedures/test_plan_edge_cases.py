@@ -260,7 +260,8 @@ def test_advice_blames_external_rollout_only_if_no_run_is_recorded(has_run):
 
 
 def test_advice_search_tries_all_plan_options_and_keeps_advice_to_start_dead_node(monkeypatch):
-    finder, check = RemedyFinder(healthy(3).kill(C).view(), no_files), Check("ALIVE", REFUSED, "", hosts=(AT[C],))
+    finder = RemedyFinder(healthy(3).compact().kill(C).view(), no_files)
+    check = Check("ALIVE", REFUSED, "", hosts=(AT[C],))
     assert len({(item.accept_stall, item.mend) for item in finder._list_candidates(check, set())}) == 4
     with_advice = replace(check, todo=tag(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE))
     monkeypatch.setattr(finder, "_find_allowed_plan", lambda *_: Remedy.from_check(with_advice))

@@ -152,7 +152,9 @@ def test_finished_recovery_is_not_repeated(file):
     current = [build_copy(node, db, cluster=CLUSTER_IDS[db]) for node in SERVERS for db in DATABASES]
     files = build_files(*current, build_copy(B, name=RENAMED), build_copy(B, name=PRESERVED))
     with pytest.raises(NothingToDo):
-        recover(healthy(3).view(), (), f"{B}/{file}", files.get)
+        recover(healthy(3).compact().view(), (), f"{B}/{file}", files.get)
+    uncompacted = recover(healthy(3).view(), (), f"{B}/{file}", files.get)
+    assert uncompacted.steps == tuple(map(steps.CompactLog, DATABASES))
 
 
 def test_recover_rejects_single_file_if_both_databases_are_lost():

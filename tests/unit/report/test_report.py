@@ -402,7 +402,7 @@ def test_status_fits_80_columns_except_for_commands() -> None:
         lines = [wrapped for line in text.status_lines(status) for wrapped in wrap_if_prose(line)]
         assert [line for line in lines if len(line) > 80 and not re.match(r"  |next: |or:   |more: ", line)] == []
         for check in status.findings[:1]:
-            assert all(f"  {command}" in lines for command in check.commands)
+            assert set(check.commands) <= {re.sub(r"^  (\d\. )?", "", line) for line in lines}
 
 
 def test_status_omits_columns_without_anomalies() -> None:

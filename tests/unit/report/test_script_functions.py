@@ -53,6 +53,7 @@ CALLS = (
     "in_order",
     "back_up nb",
     "reset_agents",
+    "compact_log nb",
     "resume",
     "roll_next 1",
     "roll_new 1 10.0.0.1",

@@ -10,7 +10,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import BackupRestores, ElectionTimers, Executor, LabExecutor, NodeCommands
+from harness.executor import BackupRestores, ElectionTimers, Executor, LabExecutor, LogCompaction, NodeCommands
 from harness.executors import create
 from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
@@ -41,6 +41,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         *methods(BackupRestores),
         "delete_ports",
         *methods(ElectionTimers),
+        *methods(LogCompaction),
     } - HARMLESS
     intercepted: list[str] = []
 

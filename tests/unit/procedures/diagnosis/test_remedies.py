@@ -56,7 +56,7 @@ def test_advice_that_suggests_plan_contains_no_mutating_commands(situation: Call
 @pytest.mark.parametrize(
     ("cluster", "first_part", "command"),
     [
-        (healthy(3, 1).kill(C), f"start {C} again", f"ovnswap plan replace {C} --with {D}"),
+        (healthy(3, 1).compact().kill(C), f"start {C} again", f"ovnswap plan replace {C} --with {D}"),
         (without_node(healthy(3, 1), C), "", f"ovnswap plan replace 172.18.0.5 --with {D}"),
         (without_node(healthy(3), C), "", "ovnswap plan replace 172.18.0.5 --with SPARE"),
         (

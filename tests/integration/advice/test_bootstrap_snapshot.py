@@ -1,0 +1,34 @@
+"""Follow the advice while the member that bootstrapped the cluster is down and has a damaged file."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.procedures import remedies
+from tests.support.truth.advice import run_state
+
+STATES = {
+    "three members": "3+1@v1.16.4 off:1=90 damaged:1=nb-damaged,90",
+    "five members": "5+0@v1.14.25 off:1=300 damaged:1=sb-damaged,30",
+    "restarted members": "3+1@v1.16.4 scaled:3=90 off:1=90 damaged:1=nb-damaged,90",
+}
+SEEDS = (11, 12, 13, 14)
+
+
+def find_damage(state: str, *, is_pasted: bool) -> list[str]:
+    """Return the damage on several schedules. A control run also starts the node, so it must not excuse anything."""
+    outcomes = [run_state(seed, state, use_pasted_input=is_pasted) for seed in SEEDS]
+    assert [outcome.kind for outcome in outcomes] == ["healthy"] * len(SEEDS)
+    assert all(outcome.started for outcome in outcomes), "the operator should have started the node"
+    return [item for outcome in outcomes for item in (*outcome.damage, *outcome.control_damage)]
+
+
+@pytest.mark.parametrize("is_pasted", [False, True], ids=["live", "pasted"])
+@pytest.mark.parametrize("state", STATES.values(), ids=STATES)
+def test_advice_keeps_acknowledged_writes_if_first_member_returns_damaged(state: str, is_pasted: bool) -> None:
+    assert find_damage(state, is_pasted=is_pasted) == []
+
+
+def test_start_without_compaction_loses_acknowledged_writes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remedies, "compact_before_start", lambda _view, start: start)
+    assert find_damage(STATES["three members"], is_pasted=False)
