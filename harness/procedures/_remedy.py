@@ -56,12 +56,14 @@ class Remedy:
     ``kind`` is ``ONLY_START_NODES`` or ``START_NODES_OR_ELSE`` if the fix is to start the nodes that are down, and
     ``WAIT`` if it is to check again later.
     ``needs_access`` means that the fix ends with a command that needs access to the cluster, and has no alternative.
+    ``starts_pod`` means that the commands bring back the pod of a member that is not running.
     """
 
     text: str
     commands: tuple[str, ...] = ()
     kind: Advice | None = None
     needs_access: bool = False
+    starts_pod: bool = False
 
     @classmethod
     def from_check(cls, check: Check) -> Remedy:

@@ -209,7 +209,7 @@ class RemedyFinder:
         if not needs_remedy(check):
             return check
         remedy = self._suggest_fix(check)
-        if remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE):
+        if remedy.starts_pod or remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE):
             remedy = compact_before_start(self._original_view, remedy)
         return explain_failure(self._original_view, check, remedy.apply_to(check))
 
@@ -327,7 +327,9 @@ class RemedyFinder:
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
         advice = f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}"
-        return Remedy(advice + self._warn_about_former_member(), commands)
+        members = health.all_member_hosts(self._view).intersection(check.hosts)
+        starts_pod = any(health.is_down(self._view, host) for host in members)
+        return Remedy(advice + self._warn_about_former_member(), commands, starts_pod=starts_pod)
 
     def _warn_about_former_member(self) -> str:
         """Return a sentence about a former member whose directory is unread and that only the clients list, or "".

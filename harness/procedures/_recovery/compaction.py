@@ -13,6 +13,11 @@ from harness.procedures._recovery.final_steps import find_client_steps
 from harness.procedures.plan import Plan
 from harness.procedures.steps._compaction import keeps_bootstrap_snapshot
 
+_COMPACT_LATER_NOTE = (
+    "after you have added the other members, run ovnswap apply recover again. It then only compacts the logs, so that "
+    "no member keeps the bootstrap snapshot"
+)
+
 
 def add_compaction(view: ClusterView, plan: Plan, bootstrapped: Collection[Database]) -> Plan:
     """Return ``plan`` with steps that compact the ``bootstrapped`` databases, and any other that may need it.
@@ -24,7 +29,8 @@ def add_compaction(view: ClusterView, plan: Plan, bootstrapped: Collection[Datab
         final_view = step.after(final_view)
     if len(final_view.node_ips) == 1:
         # Any snapshot of a single member lists only that member. A log that starts at 2 lets the advice detect this.
-        return plan
+        has_lost_members = len(view.node_ips) > 1
+        return replace(plan, notes=(*plan.notes, _COMPACT_LATER_NOTE)) if has_lost_members else plan
     down = _find_hosts_not_awaited(view, plan)
     databases = [db for db in DATABASES if db in bootstrapped or _may_have_single_member_snapshot(view, db)]
     start = find_client_steps(plan)
