@@ -12,7 +12,8 @@ from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualCloc
 from fake_raft.disk import CommitRecord
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries, find_gap
-from fake_raft.process import CommandReply, Journal
+from fake_raft.process import Journal
+from fake_raft.status import CommandReply
 from harness.cluster import DATABASES, Database, DatabaseCopy
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY

@@ -63,7 +63,9 @@ def _may_have_single_member_snapshot(view: ClusterView, database: Database) -> b
 def _find_hosts_not_awaited(view: ClusterView, plan: Plan) -> tuple[str, ...]:
     """Return the hosts whose servers may be unhealthy at the end of ``plan``."""
     for step in reversed(plan.steps):
-        if isinstance(step, steps.AwaitVoter | steps.AwaitInOrder | steps.RestartPod):
+        if isinstance(step, steps.AwaitVoter | steps.AwaitInOrder):
             return step.down
+        if isinstance(step, steps.RestartPod):
+            return step.following
     stale = {host for database in DATABASES for host in health.duplicate_hosts(view, database)}
     return tuple(sorted(stale | {host for host in health.all_member_hosts(view) if health.is_down(view, host)}))

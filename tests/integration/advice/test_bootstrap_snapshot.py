@@ -17,7 +17,7 @@ SEEDS = (11, 12, 13, 14)
 
 
 def find_damage(state: str, *, is_pasted: bool) -> list[str]:
-    """Return the damage on several schedules. A control run also starts the node, so it must not excuse anything."""
+    """Return the damage on several schedules. A control run also starts the node, so its damage counts too."""
     outcomes = [run_state(seed, state, use_pasted_input=is_pasted) for seed in SEEDS]
     assert [outcome.kind for outcome in outcomes] == ["healthy"] * len(SEEDS)
     assert all(outcome.rounds for outcome in outcomes), "the member should have been down until the operator acted"

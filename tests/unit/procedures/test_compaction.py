@@ -164,6 +164,13 @@ def test_plan_compacts_between_joins_and_clients(cluster: Cluster, expected: lis
     assert plan.steps == (join, *(steps.CompactLog(database, join.down) for database in expected), reset)
 
 
+def test_compaction_does_not_wait_for_hosts_that_last_restart_ignores() -> None:
+    cluster = healthy(3)
+    restart = steps.RestartPod(A, cluster.address(A), ("nb",), (cluster.address(C),))
+    plan = add_compaction(cluster.compact().view(), build_plan(restart), [NB])
+    assert plan.steps == (restart, steps.CompactLog(NB, restart.following))
+
+
 def test_saved_plan_without_compaction_keeps_its_steps_and_gets_note() -> None:
     view, saved = healthy(3).view(), build_plan(steps.ResetAgents())
     current = add_compaction(view, saved, [NB])
