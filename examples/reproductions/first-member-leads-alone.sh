@@ -35,44 +35,56 @@ SELECT='["db", {"op": "select", "table": "t", "where": [], "columns": ["name"]}]
 names() { sed 's/"name":"/\n/g' | sed -n '2,$s/".*//p' | sort | xargs; }
 rows() { ovsdb-client --timeout=20 --no-leader-only transact "unix:$work/$1.sock" "$SELECT" | names; }
 has_rows() { [ "$(rows "$1")" = "$2" ]; }
+has_result() { grep -q 'elected leader by 1+ of 1 servers' s1.log || has_rows s1 majority 2>/dev/null; }
 
 echo '{"name": "db", "tables": {"t": {"columns": {"name": {"type": "string"}}, "indexes": [["name"]]}}}' >schema
-ovsdb-tool create-cluster s1.db schema unix:s1.raft
-start s1
-for server in s2 s3; do
-  ovsdb-tool join-cluster $server.db db unix:$server.raft unix:s1.raft
-  start $server
+
+# s1 rejoins if the leader happens to reach it in time, so try up to three clusters.
+for attempt in 1 2 3; do
+  ovsdb-tool create-cluster s1.db schema unix:s1.raft
+  start s1
+  for server in s2 s3; do
+    ovsdb-tool join-cluster $server.db db unix:$server.raft unix:s1.raft
+    start $server
+  done
+  cluster_id=$(ovsdb-tool db-cid s1.db)
+  server_id=$(ovsdb-tool db-sid s1.db)
+
+  echo "1. s1, which bootstrapped the cluster, crashes. s2 and s3 commit a row."
+  crash s1
+  await insert s2 majority 5
+  for server in s2 s3; do
+    await has_rows $server majority
+    [ "${COMPACT:-}" != 1 ] || ctl $server ovsdb-server/compact db
+  done
+
+  echo "2. s1 stays down until the others try to reconnect only every 8 s."
+  for server in s2 s3; do
+    await grep -q 's1.raft: continuing to reconnect in the background' $server.log
+  done
+
+  echo "3. s1 gets an empty file with its old server ID, as Kube-OVN's start script does for a damaged file."
+  # Upstream ovsdb-tool cannot set the ID, so edit the file's only record and compute its checksum again.
+  ovsdb-tool --cid="$cluster_id" join-cluster empty.db db unix:s1.raft unix:s2.raft unix:s3.raft
+  sed -n "2s/$(ovsdb-tool db-sid empty.db)/$server_id/p" empty.db >record
+  { echo "OVSDB CLUSTER $(wc -c <record) $(sha1sum <record | cut -d' ' -f1)" && cat record; } >s1.db
+  rm s1.log
+  start s1
+  await has_result
+  if grep -o 'term .*: elected leader by 1+ of 1 servers' s1.log; then
+    break
+  fi
+  echo "   s1 rejoined the cluster"
+  if [ $attempt = 3 ]; then
+    echo "OK: s1 never elected itself"
+    exit 0
+  fi
+  for server in s1 s2 s3; do
+    crash $server
+  done
+  rm -f ./*.db ./*.log ./*.pid ./*.ctl ./*.raft ./*.sock
 done
-cluster_id=$(ovsdb-tool db-cid s1.db)
-server_id=$(ovsdb-tool db-sid s1.db)
 
-echo "1. s1, which bootstrapped the cluster, crashes. s2 and s3 commit a row."
-crash s1
-await insert s2 majority 5
-for server in s2 s3; do
-  await has_rows $server majority
-  [ "${COMPACT:-}" != 1 ] || ctl $server ovsdb-server/compact db
-done
-
-echo "2. s1 stays down until the others try to reconnect only every 8 s."
-for server in s2 s3; do
-  await grep -q 's1.raft: continuing to reconnect in the background' $server.log
-done
-
-echo "3. s1 gets an empty file with its old server ID, as Kube-OVN's start script does for a damaged file."
-# Upstream ovsdb-tool cannot set the ID, so edit the file's only record and compute its checksum again.
-ovsdb-tool --cid="$cluster_id" join-cluster empty.db db unix:s1.raft unix:s2.raft unix:s3.raft
-sed -n "2s/$(ovsdb-tool db-sid empty.db)/$server_id/p" empty.db >record
-{ echo "OVSDB CLUSTER $(wc -c <record) $(sha1sum <record | cut -d' ' -f1)" && cat record; } >s1.db
-rm s1.log
-start s1
-
-has_result() { grep -q 'elected leader by 1+ of 1 servers' s1.log || has_rows s1 majority 2>/dev/null; }
-await has_result
-if ! grep -o 'term .*: elected leader by 1+ of 1 servers' s1.log; then
-  echo "OK: s1 rejoined the cluster"
-  exit 0
-fi
 echo "4. s1 is the leader of a cluster of its own."
 insert s1 alone 5
 echo "   s1 acknowledged the row 'alone'"
