@@ -91,7 +91,7 @@ def test_advice_to_change_node_ips_announces_stall_only_in_small_cluster(members
 
 def test_advice_fixes_node_ips_before_plan_that_depends_on_it() -> None:
     """The stale member cannot be kicked while another member is down, and that member is missing from NODE_IPS."""
-    cluster = healthy(5).ghost(next(iter(healthy(5).raft)), B).crash(C)
+    cluster = healthy(5).compact().ghost(next(iter(healthy(5).raft)), B).crash(C)
     cluster.set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.6,172.18.0.7")
     finding = next(check for check in diagnose(cluster.view()) if check.id == "GHOST")
     assert finding.commands[0].startswith("kubectl set env deployment/ovn-central")
