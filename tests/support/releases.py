@@ -39,6 +39,7 @@ PLANS = {
     "ea76eb52": {},
     "8a8cce71": {},
     "c5d3f6db": {},
+    "27174e87": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
