@@ -169,7 +169,7 @@ def test_member_of_one_database_is_not_incomplete_change_while_in_node_ips() -> 
 
 @pytest.mark.parametrize(("replicas", "is_unresponsive"), [(2, True), (4, False)])
 def test_wrong_replica_count_is_fixed_by_scaling_not_by_replacing_member(replicas: int, is_unresponsive: bool) -> None:
-    cluster = healthy(3, 1).put_workload("ovn-central", replicas=replicas)
+    cluster = healthy(3, 1).compact().put_workload("ovn-central", replicas=replicas)
     if is_unresponsive:
         cluster.crash(B).pods = [pod for pod in cluster.pods if pod.node != B]
     (drift,) = plan_checks.check_drift(cluster.view())
@@ -306,7 +306,7 @@ def test_new_node_check_refuses_node_that_was_kicked_after_joining() -> None:
 
 
 def test_advice_for_crashed_member_first_restores_its_label_and_node_ips_entry() -> None:
-    cluster = healthy(3).crash(B).label(B, None)
+    cluster = healthy(3).compact().crash(B).label(B, None)
     cluster.pods = [pod for pod in cluster.pods if pod.node != B]
     (check,) = guarded.remove(cluster.view(), B).refusals
     assert mentions(check.todo, B)
