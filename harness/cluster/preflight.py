@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from enum import Enum, auto
 from typing import Any
+
+from harness.util.tagged_text import has_tag
 
 OK, WARN, REFUSED = "ok", "warn", "refused"
 
@@ -13,6 +16,13 @@ INTEGRITY_CHECK_RELEASES = ("v1.15.9", "v1.15.10", "v1.16.0", "v1.16.1")
 
 See pkg/ovn_leader_checker in Kube-OVN.
 """
+
+
+class CommandTag(Enum):
+    """Tags for the commands of a suggested fix."""
+
+    KUBECTL_LOOP = auto()
+    """A shell loop that runs only kubectl, and whose output the operator does not have to read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +65,8 @@ class Check:
         The commands are included if all of them are kubectl commands other than ``kubectl get``. Otherwise, the text
         refers to ``ovnswap status -v``, because the operator has to read output or log in to a node.
         """
-        if any(not line.startswith("kubectl ") or line.startswith("kubectl get") for line in self.commands):
+        plain = [line for line in self.commands if not has_tag(line, CommandTag.KUBECTL_LOOP)]
+        if any(not line.startswith("kubectl ") or line.startswith("kubectl get") for line in plain):
             return f"{self.todo} (ovnswap status -v shows the commands)"
         inline = "; ".join(command.partition("  # ")[0] for command in self.commands)
         return f"{self.todo} (run: {inline})" if inline else self.todo

@@ -6,10 +6,12 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
+from harness.cluster.preflight import CommandTag
 from harness.procedures._remedy import Remedy
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.steps._compaction import format_compaction, keeps_bootstrap_snapshot, sort_leader_last
 from harness.util.quoting import Expression
+from harness.util.tagged_text import tag
 
 _IS_NOT_JOINING = "grep -Eq '^Status: (cluster member|disconnected)'"
 """The test of a server's status. Without quorum, a member reports that it is disconnected, and can still compact."""
@@ -51,4 +53,5 @@ def _format_command(view: ClusterView, database: Database) -> str:
     if not exposed:
         return ""
     pods = " ".join(advice_commands.pod_on(view, node) for node, _ in sort_leader_last(exposed))
-    return f"for p in {pods}; do {format_compaction(view, Expression('$p'), database, _IS_NOT_JOINING)}; done"
+    compact = format_compaction(view, Expression("$p"), database, _IS_NOT_JOINING)
+    return tag(f"for p in {pods}; do {compact}; done", CommandTag.KUBECTL_LOOP)

@@ -71,6 +71,8 @@ START_NODES = re.compile(r"\bstart (?!script)((?:[\w.-]+, )*[\w.-]+ and [\w.-]+|
 """Matches advice to start one node or a list of nodes."""
 COMPACT_FIRST = re.compile(r"compact the logs of the running members.*?\. Then (?P<rest>.*)")
 """Matches advice whose first commands must run before the rest of it."""
+INLINE_LOOP = re.compile(r"(for p in .*?; done)(?:; )?")
+"""Matches a loop among the commands of a one-line error."""
 NO_COPY_ADVICE = re.compile("bootstrap (?:empty databases|an empty nb)")
 OUTPUT_REQUEST = re.compile(r"add the output (?:of th(?:is|ese) commands? )?to the input")
 """Matches advice that asks for the output of the commands listed below it."""
@@ -305,8 +307,9 @@ class AdviceFollower:
             return self.compare_files(advice.commands, depth)
         if compaction := COMPACT_FIRST.match(advice.text):
             commands = list(takewhile(lambda line: "ovsdb-server/compact" in line, advice.commands))
-            self.run_commands(commands, advice, depth)
-            advice = replace(advice, text=compaction["rest"], commands=advice.commands[len(commands) :])
+            self.run_commands(commands or INLINE_LOOP.findall(advice.text), advice, depth)
+            rest = INLINE_LOOP.sub("", compaction["rest"])
+            advice = replace(advice, text=rest, commands=advice.commands[len(commands) :])
         choice = DATA_CHOICE.search(advice.text) or MISSING_DATA.search(advice.text)
         if choice and self.is_running_cluster_empty(choice["node"]):
             self.outcome.requests.append("choose the authoritative copy")

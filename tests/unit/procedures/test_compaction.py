@@ -195,6 +195,12 @@ def test_advice_compacts_only_servers_with_bootstrap_snapshot_and_leader_last() 
     assert pods[-1] == cluster.pod_on(A).name
 
 
+def test_one_line_advice_includes_compaction_commands() -> None:
+    finding = diagnose(healthy(3).kill(A).view())[0]
+    assert len(finding.commands) == 2
+    assert all(command in finding.one_line_fix for command in finding.commands)
+
+
 def test_advice_compacts_last_running_member_without_quorum() -> None:
     assert list_compactions(healthy(3).kill(A).kill(B))
 
