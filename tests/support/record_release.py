@@ -94,7 +94,8 @@ def list_names(path: Path) -> list[str]:
             names.add(node.name)
         elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value and "TypeVar(" not in ast.unparse(node.value):
             targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            assigned = {item.id for target in targets for item in ast.walk(target) if isinstance(item, ast.Name)}
+            used = [item for target in targets for item in ast.walk(target) if isinstance(item, ast.Name)]
+            assigned = {item.id for item in used if isinstance(item.ctx, ast.Store)}
             listed = ast.walk(node.value) if "__all__" in assigned else ()
             names |= assigned | {item.value for item in listed if isinstance(item, ast.Constant)}
     return sorted(name for name in names if not name.startswith("_"))

@@ -15,7 +15,7 @@ from harness.executor import Executor
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps._northd_handover import hand_over_before_stop
 from harness.procedures.steps._polling import poll_for
-from harness.procedures.steps._transfer import request_transfer
+from harness.procedures.steps._transfer import request_transfer as request_transfer  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, Problem
 
 SETTLE_TIMEOUT = 120.0

@@ -109,8 +109,8 @@ not_back() (
   member_states nb | grep -Fx "$(address_of "$1") down" || true
 )
 
-# leader_among NODES: if one of the NODES leads a database, make one transfer and
-# print why. sb moves first, because its new leader grants ovn-northd's lock
+# leader_among NODES: if one of the NODES leads a database, make one transfer
+# and print why. sb moves first, because its new leader grants ovn-northd's lock
 # again. Give up if the transfer could cost quorum.
 leader_among() (
   for db in sb nb; do
@@ -132,8 +132,8 @@ leader_among() (
 )
 
 # move_leaders NODE [TIED]: move both leaders and ovn-northd's lock off NODE,
-# while its server still runs. The TIED nodes are avoided too, if a few transfers
-# achieve that. A failure only costs the clients one election.
+# while its server still runs. The TIED nodes are avoided too, if a few
+# transfers achieve that. A failure only costs the clients one election.
 move_leaders() (
   [ -z "$2" ] || try_for 12 leader_among "$1 $2"
   until_so 48 'a leadership transfer' leader_among "$1" 2>/dev/null ||

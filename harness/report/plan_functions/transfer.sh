@@ -8,7 +8,8 @@ send_transfer() {
 
 # can_transfer_stop_leader: succeed if Kube-OVN's leader checker may take the
 # successor for a second leader, and end the former leader's container. It does
-# so from v1.14.21, except since v1.15.22 and v1.16.3. An unknown release counts.
+# so from v1.14.21, except since v1.15.22 and v1.16.3. Also succeed if the
+# release is unknown.
 can_transfer_stop_leader() (
   image=$(central '{.spec.template.spec.containers[0].image}')
   echo "${image##*:v}" | awk -F'[.]' '{
@@ -49,8 +50,8 @@ can_restart_under() {
 
 # select_databases NODE: print the databases that NODE should transfer together.
 # These are normally both, because the other one would need an election if the
-# container exited. But nb moves first and alone if some successor would keep the
-# container from restarting. The checker only exits for a successor that it lists.
+# container exited. But nb moves first and alone if some successor would keep
+# the container from restarting. The checker sees only listed successors.
 select_databases() (
   leader=$(ask nb | read_raft leader)
   if [ "$leader" != "$1" ]; then

@@ -180,6 +180,9 @@ class RecordingExecutor:
     def view(self) -> ClusterView:
         return self._view
 
+    def now(self) -> float:
+        return 0.0
+
     def wait(self, condition, timeout, reason):
         if not (result := condition()):
             raise StepFailed("the cluster does not change")
