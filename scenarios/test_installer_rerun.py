@@ -67,7 +67,14 @@ def cause_dead_member(site: Site, installed: ClusterView, members: list[str]) ->
     for database in DATABASES:
         support.move_leadership_away(cluster, database, D)
     cluster.annotate_pod(cluster.view().central_pod(D).name, DELETION_COST, "-1")
-    rerun_installer(cluster, installed)
+    if C in members:
+        rerun_installer(cluster, installed)
+    else:
+        # C and D are both free once D's pod is deleted. Make the scheduler choose C, so that C joins.
+        cluster.label_node(D, installed.label[0], None)
+        rerun_installer(cluster, installed)
+        cluster.wait(lambda: cluster.view().central_pod(C), TIMEOUT, f"a pod on {C}")
+        cluster.label_node(D, *installed.label)
 
     def has_dead_member() -> bool:
         statuses = [status for _, status in cluster.view().statuses(NB)]
