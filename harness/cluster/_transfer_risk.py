@@ -17,7 +17,7 @@ CHECKER_ROUND = 6
 """The seconds after a transfer in which the leader checker can still end the container.
 
 On real pods, the checker needed up to 0.8 s for a poll, and the container exited 1.3 s after the transfer. The rest
-allows for the checker's timeouts: 1 s for each query of a silent peer, and 3 s for a silent ovn-northd.
+allows for the checker's timeouts: 1 s for each query of an unresponsive peer, and 3 s for ovn-northd.
 """
 
 
@@ -55,7 +55,7 @@ def _find_unusable_leaders(view: ClusterView, pod: Pod | None) -> frozenset[str]
 def select_databases(view: ClusterView, node: str) -> list[Database]:
     """Return the databases that ``node`` should transfer together, if the transfer can stop it.
 
-    These are normally all that it leads, because the others would need an election if its container exited.
+    These are normally all of which it is the leader, because the others would need an election if its container exited.
 
     If the pod needs the leader of nb to start and does not list every member, its exit must not coincide with an
     unlisted leader. Only another transfer could then bring it back, while the cluster may not tolerate a failure.

@@ -142,7 +142,7 @@ class NorthdConnections:
         return min(ranks, key=ranks.__getitem__, default=None)
 
     def is_connected(self, container: SimulatedContainer, database: Database) -> bool:
-        """Return whether the instance has a connection to ``database``. It may not have noticed a silent server yet."""
+        """Return whether the instance has a connection to ``database``. The server may be unresponsive."""
         if container not in self._sessions:
             return False
         nb, sb = self._sessions[container]
