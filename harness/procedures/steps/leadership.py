@@ -167,6 +167,11 @@ def transfer_leadership_away(
             if not health.all_problems(view):
                 _await_former_leader(executor, view.name_at(leaders[database]))
             deadline += executor.now() - started
+    # The conditions cannot all be met. Moving the leaders off the node matters most, because it avoids an election.
+    for database in (Database.SB, Database.NB):
+        view = executor.view()
+        if (leader := view.leader(database)) is not None and leader[0] == node:
+            request_transfer(executor, view, database, is_required=is_required)
     _move_northd_lock(executor, node, tied_nodes)
 
 

@@ -136,8 +136,13 @@ leader_among() (
 # transfers achieve that. A failure only costs the clients one election.
 move_leaders() (
   [ -z "$2" ] || try_for 12 leader_among "$1 $2"
-  until_so 48 'a leadership transfer' leader_among "$1" 2>/dev/null ||
-    say '  Continuing without the transfer, so writes may pause briefly.'
+  if ! until_so 48 'a leadership transfer' leader_among "$1" 2>/dev/null; then
+    say '  Failed to find a suitable leader, so writes may pause briefly.'
+    for db in sb nb; do  # Any other leader at least avoids an election.
+      [ "$(ask "$db" | read_raft leader)" != "$1" ] ||
+        transfer_leadership "$db" "$1"
+    done
+  fi
   until_so 45 ovn-northd hand_over_northd leaders "$1 $2" 2>/dev/null ||
     try_for 45 hand_over_northd leaders "$1"
 )

@@ -205,3 +205,12 @@ def test_gate_pairs_each_release_with_its_own_ovs():
     branches = {"v1.13": "3.3", "v1.15": "3.5", "v1.16": "3.5", "master": "newest"}
     for versions in CURRENT_PROFILES:
         assert versions.ovs.startswith(branches[versions.kube_ovn.rsplit(".", 1)[0]])
+
+
+@pytest.mark.parametrize("old", OUTDATED)
+def test_removal_avoids_election_if_ovsdb_always_chooses_same_successor(old):
+    """No transfer may reach the only member that the next pod lists, so the leaders must end on the old node."""
+    spec = ClusterSpec(3, 1, replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"), version_compatibility="25.03")
+    with closing(SimulatedExecutor(spec)) as lab:
+        outcome = scenario.swap(lab, guarded.remove(lab.view(), old))
+    assert outcome.stall(Database.NB) < spec.election_timer_ms / 1000
