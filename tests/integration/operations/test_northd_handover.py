@@ -207,10 +207,14 @@ def test_gate_pairs_each_release_with_its_own_ovs():
         assert versions.ovs.startswith(branches[versions.kube_ovn.rsplit(".", 1)[0]])
 
 
-@pytest.mark.parametrize("old", OUTDATED)
-def test_removal_avoids_election_if_ovsdb_always_chooses_same_successor(old):
-    """No transfer may reach the only member that the next pod lists, so the leaders must end on the old node."""
+@pytest.mark.parametrize("timeout", [5.0, 9.0])
+def test_leaders_leave_stopping_member_if_ovsdb_always_chooses_same_successor(timeout):
+    """nb alternates between the old node and the stopping member. The timeouts end the attempts on either of them."""
+    old, stopping, _ = OUTDATED
     spec = ClusterSpec(3, 1, replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"), version_compatibility="25.03")
     with closing(SimulatedExecutor(spec)) as lab:
-        outcome = scenario.swap(lab, guarded.remove(lab.view(), old))
-    assert outcome.stall(Database.NB) < spec.election_timer_ms / 1000
+        plan = guarded.remove(lab.view(), old)
+        first_roll = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+        Runner(lab, replace(plan, steps=plan.steps[:first_roll])).run()
+        transfer_leadership_away(lab, stopping, timeout=timeout)
+        assert [scenario.leader(lab, database) for database in Database] == [old, old]
