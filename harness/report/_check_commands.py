@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, nb_leader, run_record
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, _northd_lock, nb_leader, run_record
 from harness.cluster._copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.health import majority
@@ -177,7 +177,9 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
     return f"{test} && ! {labeled} | grep -vFx {_format_patterns(f'node/{node}' for node in allowed)}"
 
 
-def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str]) -> str:
+def move_leader_off(
+    view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str], outdated: Sequence[str] = ()
+) -> str:
     """Return a command that transfers leadership until the leader of ``database`` is not on one of ``nodes``.
 
     The attempts are limited, because older OVS releases always choose the same successor. Two of the nodes can then
@@ -185,7 +187,7 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database,
 
     If a transfer can stop the leader, each attempt first waits for the pods on ``members``. Only one node then
     transfers, and the command waits for the leader checker. These releases choose a random successor, so they get more
-    attempts.
+    attempts. During the wait, ovn-northd's lock leaves the ``outdated`` nodes, whose pods may not list the successor.
     """
     is_leader = f"{lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
     if not can_transfer_stop_leader(view):
@@ -197,7 +199,12 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database,
     databases = (database,) if nb_leader.is_required_at_start(view) else DATABASES
     transfers = "; ".join(lines.transfer_leadership(view, _EACH_POD, selected) for selected in databases)
     from_one_node = _in_pods_on(view, nodes, f"{is_leader} || continue; {transfers}; break")
-    return f"for try in $(seq 16); do {wait}; {from_one_node} | grep . || break; sleep {CHECKER_ROUND}; done"
+    pause = f"sleep {CHECKER_ROUND}"
+    if outdated:
+        script = word(_northd_lock.build_northd_script(*_northd_lock.REQUEUE))
+        requeue = _in_pods_on(view, outdated, lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
+        pause = f"sleep 1; {requeue}; {pause}"
+    return f"for try in $(seq 16); do {wait}; {from_one_node} | grep . || break; {pause}; done"
 
 
 def wait_for_server_stop(view: ClusterView, node: str) -> str:

@@ -188,7 +188,10 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     members = {*(pod.address for pod in serving), *health.all_member_hosts(view).intersection(view.node_ips)}
     if can_transfer_stop_leader(view) and len(serving) - 1 < health.majority(len(members)):
         return ""
-    return checks.move_leader_off(view, nodes, database, [pod.node for pod in serving if pod.node is not None])
+    addresses = {pod.address for pod in serving}
+    names = [pod.node for pod in serving if pod.node is not None]
+    incomplete = [pod.node for pod in serving if pod.node and not addresses.issubset(nb_leader.node_ips_of(pod))]
+    return checks.move_leader_off(view, nodes, database, names, incomplete if incomplete != names else ())
 
 
 def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[str]:

@@ -120,7 +120,8 @@ leader_among() (
     [ "$db" = sb ] && continue
     # The next pod may need the leader of nb in its NODE_IPS to start.
     is_leader_required || exit 0
-    case ,$(ips), in *",$(address_of "$leader"),"*) exit 0 ;; esac
+    at=$(address_of "$leader")
+    case ,$(ips), in *",$at,"*) exit 0 ;; esac
   done
   if can_transfer_stop_leader && [ -z "$(select_databases "$leader")" ]; then
     db=nb leader=$(ask nb | read_raft leader)  # sb has to wait for nb.

@@ -11,6 +11,7 @@ import re
 
 import pytest
 
+from fake_kube import leader_checker
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.errors import BadInput
 from harness.procedures import diagnosis
@@ -106,8 +107,10 @@ def test_plan_commands_do_not_proceed_past_pod_that_never_becomes_ready() -> Non
     assert not evaluation.plan_result.broken
 
 
-def test_operator_keeps_waiting_if_no_pod_has_leader_label() -> None:
+def test_operator_keeps_waiting_if_no_pod_has_leader_label(monkeypatch: pytest.MonkeyPatch) -> None:
     """Just after an election, the printed status command finds no leader pod and fails."""
+    # This cluster has no deletion costs, so a restart of the old node's container would change the order of the pods.
+    monkeypatch.setattr(leader_checker, "_STALE_FLAG_SECONDS", (0.0,))
     evaluation = evaluate_situation(1516)
     assert evaluation.plan_result is not None
     assert (evaluation.plan_result.broken, evaluation.plan_result.stopped) == ((), "")

@@ -118,7 +118,7 @@ def test_northd_of_new_node_is_active_before_leader_of_nb_restarts(tmp_path: Pat
     (node,) = (pod.node for pod in change.lab.view().pods_of(CENTRAL) if pod.name == victim)
     make_leader(change.lab, Database.NB, node)
     make_leader(change.lab, Database.SB, B if node == A else A)
-    code, _ = change.run_step(tmp_path, "move_leaders() { :; }; advance_rollout() { person; }")
+    code, _ = change.run_step(tmp_path, "advance_rollout() { person; }")
     assert code == PROMPTED
     assert "active" in change.lab.control_northd(D, "status").text
     assert node not in leaders(change.lab)

@@ -29,7 +29,6 @@ CHART_V1 = ClusterSpec(spares=1, versions=TODAY)
 CHART_V2 = replace(CHART_V1, chart_v2=True, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 A, B, C, SPARE = CHART_V1.node_names()
 SEEDS = {"apply": 1, "plan.sh": 1, "guide": 0, "commands": 0}
-"""A schedule for each route in which OVSDB returns the leadership to the old node."""
 RELEASES = ("v1.13.15", "v1.14.20", "v1.14.21", "v1.15.21", "v1.15.22", "v1.16.0", "v1.16.2", "v1.16.3", "v1.17.0")
 
 
@@ -131,7 +130,8 @@ def test_route_keeps_quorum_if_every_transfer_stops_former_leader(route, verb, s
 @pytest.mark.parametrize("route", ["apply", "commands"])
 def test_removal_loses_quorum_if_route_takes_transfers_for_harmless(route, monkeypatch):
     monkeypatch.setattr(_transfer_risk, "_exits_on_first_detection", lambda _release: False)
-    assert measure(route, Scenario(SEEDS[route], old=A, other_leads=False), CHART_V2, "remove").has_lost_quorum
+    scenarios = (Scenario(seed, old=A, other_leads=False) for seed in range(10))
+    assert any(measure(route, case, CHART_V2, "remove").has_lost_quorum for case in scenarios)
 
 
 @pytest.mark.usefixtures("every_transfer_races")

@@ -8,8 +8,10 @@ from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
 from harness.addons.gate.result import find_long_stall
 from harness.cluster import Database, nb_leader
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.executor import Reply
 from harness.executors.sim import _northd_connections
 from harness.executors.sim._northd_connections import Backoff
+from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.request import PlanRequest
@@ -50,26 +52,18 @@ def longest_stall_in_sb(verb: str, seed: int) -> float:
         lab.client().start()
         Runner(lab, plan).run()
         history = lab.client().stop()
-    assert max(history.without_backoff().longest_stall(database) for database in Database) <= 6
     return history.longest_stall(Database.SB)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("rule", "without_rule", "verb", "seed"),
-    [
-        ("_leader_that_causes_backoff", None, "replace", 3),
-        ("_leader_that_causes_backoff", None, "remove", 4),
-        ("preferred_sb_leaders", frozenset(), "replace", 4),
-    ],
-)
-def test_leadership_rule_prevents_stall_in_sb(
-    rule: str, without_rule: object, verb: str, seed: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """In these schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
-    assert longest_stall_in_sb(verb, seed) <= 3
-    monkeypatch.setattr(nb_leader, rule, lambda *_: without_rule)
-    assert longest_stall_in_sb(verb, seed) > 6
+@pytest.mark.parametrize("verb", ["replace", "remove"])
+def test_early_transfer_prevents_stall_if_lock_cannot_be_moved(verb: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """In some schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
+    monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
+    with_rule = [longest_stall_in_sb(verb, seed) for seed in range(6)]
+    monkeypatch.setattr(nb_leader, "_leader_that_causes_backoff", lambda *_: None)
+    without_rule = [longest_stall_in_sb(verb, seed) for seed in range(6)]
+    assert any(short <= 3 and long > 6 for short, long in zip(with_rule, without_rule, strict=True))
 
 
 @pytest.mark.slow

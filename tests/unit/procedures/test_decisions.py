@@ -37,6 +37,7 @@ class ScriptedExecutor:
     """
 
     name = "kube"
+    clock = 0.0
 
     def __init__(self, scenes):
         self.scenes, self.done = list(scenes), []
@@ -44,6 +45,14 @@ class ScriptedExecutor:
 
     def view(self):
         return self.scenes[0].view
+
+    def now(self):
+        return self.clock
+
+    def sleep(self, seconds):
+        self.clock += seconds
+        if not self.done:  # Later sleeps are the pauses between the polls of a transfer.
+            self._change("sleep", seconds)
 
     def files(self, node):
         return self.scenes[0].files(node)

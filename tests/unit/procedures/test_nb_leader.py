@@ -171,7 +171,8 @@ def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_dele
 @pytest.mark.parametrize("old_node", [LEADER, SECOND, THIRD])
 def test_removal_needs_no_election_if_ovs_always_chooses_same_successor(old_node: str) -> None:
     """In OVS 3.1, leadership alternates between two members. These can be the old node and the next one to restart."""
-    with Lab("sim").closing(replace(SPEC, versions=replace(TODAY, ovs="3.1")), Tape(seed=1)) as lab:
+    spec = ClusterSpec(spares=1, versions=replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"))
+    with Lab("sim").closing(spec, Tape(seed=1)) as lab:
         outcome = swap(lab, guarded.remove(lab.view(), old_node))
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
 

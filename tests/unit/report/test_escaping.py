@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import tempfile
 from dataclasses import fields, is_dataclass, replace
 from html.parser import HTMLParser
 from pathlib import Path
@@ -123,7 +124,10 @@ def run(lines: str, where: Path) -> None:
     lines = lines.replace("${nodes:?has no pod}", "node")  # An empty list would end the shell.
     stubs = "kubectl() { [ $1 != get ]; }\n" + "".join(f"{name}() {{ :; }}\n" for name in STUBBED_PROGRAMS)
     stubs += 'grep() { [ "$1" != -Eiq ]; }\n'  # No server is down, so that no backup is skipped.
-    done = subprocess.run(["bash", "-c", stubs + lines], cwd=where, capture_output=True, text=True, check=False)
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as script:  # The text can exceed the size of an argument.
+        script.write(stubs + lines)
+        script.flush()
+        done = subprocess.run(["bash", script.name], cwd=where, capture_output=True, text=True, check=False)
     assert "command not found" not in done.stderr
     assert "syntax error" not in done.stderr
     files = sorted(path.name for path in where.iterdir())
