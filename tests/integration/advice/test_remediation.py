@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
 from harness.procedures.plan import load
@@ -64,6 +65,10 @@ def test_following_advice_fixes_node_whose_disk_reverts_to_state_before_recovery
     tape = case.tape()
     with closing(open_lab(case, tape=tape)) as lab:
         RehearsalRun(case, lab, tape).execute()
+        if names == "second-cluster":
+            # The container is in a crash loop, and its servers report their cluster ID only while it runs.
+            node = case.hits[0].node
+            lab.wait(lambda: all(lab.status(db, node).status for db in DATABASES), 600.0, "the old servers to start")
         operator = RemediationOperator(lab)
         operator.work()
     assert operator.done[0].startswith(names)

@@ -33,6 +33,8 @@ def test_advice_restores_replacements_if_old_node_rejoined_one_database(
     rows = {database: read_rows(cluster, database, members) for database in DATABASES}
     rerun_installer(cluster, installed)
     cluster.sleep(900)
+    # The kubelet backs off after liveness kills, so the container on B may be waiting for its next start.
+    cluster.wait(lambda: all(cluster.status(db, B).status for db in DATABASES), 600.0, "the servers on B to start")
     is_original = [cluster.status(db, B).status.cluster_id == installed.cluster_id(db) for db in DATABASES]
     assert is_original == [True, False]
 

@@ -212,7 +212,10 @@ def test_run_stops_and_suggests_scale_up_after_external_scale_down(
     assert lab.now() < 60.0
     lab.sleep(60.0)
     first, *_ = diagnose(lab.view(), begun=True)
-    assert first.commands == Scale(CENTRAL, 3).commands(lab.view())
+    compact_nb, compact_sb, *remaining = first.commands
+    assert "ovsdb-server/compact OVN_Northbound" in compact_nb
+    assert "ovsdb-server/compact OVN_Southbound" in compact_sb
+    assert tuple(remaining) == Scale(CENTRAL, 3).commands(lab.view())
 
 
 def test_error_about_externally_removed_field_names_no_unrelated_field_manager(
@@ -307,7 +310,9 @@ def test_run_replaces_no_pod_if_member_dies_during_min_ready_seconds(
 
     def watch(now: Progress) -> None:
         if now.kind == "started" and now.step.title == "roll pod 2 of 3":
-            new = max(lab.view().pods_of(CENTRAL), key=lambda pod: pod.ready_since)
+            # The replaced pod can still be terminating, and has no ready time.
+            ready = [pod for pod in lab.view().pods_of(CENTRAL) if pod.ready]
+            new = max(ready, key=lambda pod: pod.ready_since)
             lab.kube.clock.call_later(10.0, lambda: lab.inject(Fault(FaultKind.NODE_DOWN, (new.node,))))
 
     plan = build_allowed_plan(real, "remove", NODES[2])

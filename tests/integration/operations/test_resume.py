@@ -98,7 +98,8 @@ def test_status_advises_starting_failed_member_before_resume(operators: Operator
     lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
     lab.wait(lambda: not lab.view().node(THIRD).ready, 120, "the node to be NotReady")
     status = operators.type("status", "-o", "wide").stdout
-    assert re.search(rf"(?m)^first: .*{THIRD}.*\nnext: ovnswap resume --context \S+", status)
+    compactions = r"(?:  \d\. .*ovsdb-server/compact .*\n){2}"
+    assert re.search(rf"(?m)^first: .*start {THIRD} .*\n{compactions}next: ovnswap resume --context \S+", status)
     findings = json.loads(operators.type("status", "-o", "json").stdout)["findings"]
     alive = [finding for finding in findings if finding["id"] == "ALIVE"]
     assert alive

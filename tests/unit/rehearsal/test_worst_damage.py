@@ -79,6 +79,6 @@ def test_explanation_of_lost_data_cites_only_earlier_outage(lost_at, is_lasting,
     explain, lost = FailureExplainer.explain, Violation("S5", "an entry is lost", at=lost_at)
     monkeypatch.setattr(FailureExplainer, "explain", lambda self, found, end: explain(self, [*found, lost], end))
     spec = ClusterSpec(spares=1, versions=replace(TODAY, kube_ovn="v1.15.9"))
-    summary = single_run.run(Case(PlanRequest("documented", "remove", spec.node_names()[2]), spec, pace=3))
+    summary = single_run.run(Case(PlanRequest("documented", "remove", spec.node_names()[2]), spec, pace=2))
     outage = summary.explanation.problem.partition("before that")[2]
     assert ("still had none" in outage, "lost quorum at 0:" in outage) == (is_lasting, not is_lasting)
