@@ -20,7 +20,7 @@ from harness.cluster._switch_restarts import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
@@ -79,6 +79,10 @@ SECOND_OPERATOR_TIMEOUT = 3600.0
 
 It allows for several attempts, each of which may wait.
 """
+_MAX_RESTART_BACKOFF = 330.0
+"""The kubelet's longest delay before it restarts a container, in seconds, with a margin for its sync period."""
+_SERVER_START_SECONDS = 10.0
+
 FALLBACK_SEED = 1
 """The seed for the random delays that are used if no leader is elected with the case's own delays."""
 POLL_BACKOFF = 0.05
@@ -415,6 +419,25 @@ class RehearsalRun:
             self._await_healthy()
         if self._lab.now() > faults_ended:
             self._lab.sleep(WRITE_TIMEOUT)  # Give a client that was waiting for a leader time to write again.
+        self._await_servers_in_backoff()
+
+    def _await_servers_in_backoff(self) -> None:
+        """Wait until each crash-looping server runs again, if the plan bootstraps a cluster.
+
+        Only the statuses of running servers then show a second cluster (property S15). The kubelet's back-off would
+        otherwise decide whether the final check finds it.
+        """
+        if self._case.wanted.verb not in (PlanVerb.RECOVER, PlanVerb.RESTORE):
+            return
+
+        def has_none_waiting() -> bool:
+            return all(pod.reason != "CrashLoopBackOff" for pod in self._lab.view().pods_of(CENTRAL))
+
+        if has_none_waiting():
+            return
+        with suppress(WaitTimeout):
+            self._lab.wait(has_none_waiting, _MAX_RESTART_BACKOFF, "the crash-looping containers to start")
+            self._lab.sleep(_SERVER_START_SECONDS)
 
     def _await_foreign_rollout(self) -> None:
         """Wait for the rollout that an injected change of ovn-central's pod template started.
