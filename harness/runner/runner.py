@@ -33,6 +33,7 @@ from harness.runner._rebuild_guard import RebuildGuard
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
+from harness.util.tagged_text import keep_tags
 
 MEMBERSHIP_VERBS = ("remove", "add", "replace")
 """The operations that change the membership."""
@@ -263,6 +264,7 @@ class Runner:
                 raise
             seen, why, todo = str(error), f"step {step.title!r} did not finish", self._blocking_finding_advice()
             seen += f"; {restarts.latest.summary}" if restarts.latest is not None else ""
+            seen = keep_tags(seen, error.reason)  # The explanation uses the tags to find the step at fault.
             if not self._has_changed_cluster:
                 raise Refused(seen, why=f"{why}, and nothing was changed yet", todo=todo) from error
             if step.repeatable:
@@ -347,7 +349,7 @@ class Runner:
         try:
             self._executor.wait(done, extend_timeout(step.deadline, self._database_size), step.title)
         except WaitTimeout as timeout:
-            reason = f"{step.title}: {last}" if last else timeout.reason
+            reason = keep_tags(f"{step.title}: {last}", last) if last else timeout.reason
             raise WaitTimeout(reason, timeout.timeout, is_step=True) from None
 
     def _report_restarts(self, view: ClusterView) -> None:

@@ -11,6 +11,7 @@ from harness.cluster._deferred_lists import can_defer, count_required_members
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
 from harness.cluster.placement import find_unlabelled_members, is_reserved
+from harness.cluster.problem_tags import SetBy
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines as lines
@@ -19,6 +20,7 @@ from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, option
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
+from harness.util.tagged_text import tag
 
 BOOT_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for an unresponsive node before leaving its files in place."""
@@ -268,5 +270,7 @@ class ConfirmEnd(ConfirmAddresses):
                 cause = gitops.describe_external_change(view.workload(CENTRAL))
                 return f"{node.name} has the label {key} again: {cause}"
         if unlabelled := find_unlabelled_members(view, self.addresses):
-            return f"member {unlabelled[0].name} lacks the label {key}={value}: it was removed outside this run"
+            name = unlabelled[0].name
+            text = f"member {name} lacks the label {key}={value}: it was removed outside this run"
+            return tag(text, SetBy("label_node", name))
         return None
