@@ -51,6 +51,8 @@ def read_case_times(reports: Iterable[Path]) -> dict[tuple[str, str, str], list[
                 continue
             backend = case.find("properties/property[@name='ovn.backend']")
             stage = stage_of(None if backend is None else backend.get("value"))
+            if "name" not in case.attrib:  # pytest writes such a case for a test that was interrupted.
+                continue
             function = case.attrib["name"].partition("[")[0]
             times[stage, case.attrib["classname"], function].append(float(case.attrib["time"]))
     return times

@@ -88,6 +88,9 @@ def is_done(lab: Lab, command: str, until: str) -> bool:
     output = lab.type(command).stdout
     if "no pod remains" in until:
         return CENTRAL not in output
+    if "has applied all entries" in until:
+        statuses = set(re.findall(r"(?m)^Status: (.*)", output))
+        return statuses == {"cluster member"} and not re.search(r"Leader: unknown|not yet applied: [1-9]", output)
     assert "Role: leader" in until
     return re.search(r"Role: leader|0/1 +\S+ +[1-9]", output) is not None
 
