@@ -88,9 +88,10 @@ def is_done(lab: Lab, command: str, until: str) -> bool:
     output = lab.type(command).stdout
     if "no pod remains" in until:
         return CENTRAL not in output
-    if "has applied all entries" in until:
+    if "is a cluster member and knows the leader" in until:
         statuses = set(re.findall(r"(?m)^Status: (.*)", output))
-        return statuses == {"cluster member"} and not re.search(r"Leader: unknown|not yet applied: [1-9]", output)
+        unfinished = r"not yet applied: [1-9]" if "has applied all entries" in until else r"Log: \[2,"
+        return statuses == {"cluster member"} and not re.search(f"Leader: unknown|{unfinished}", output)
     assert "Role: leader" in until
     return re.search(r"Role: leader|0/1 +\S+ +[1-9]", output) is not None
 
