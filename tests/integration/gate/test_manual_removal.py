@@ -44,7 +44,7 @@ def test_manual_removal_passes_gate_as_written(page):
         pytest.param("3:after:node-loss@kube-ovn-control-plane3", id="remaining node before the rollout"),
         pytest.param("6:after:node-loss@kube-ovn-control-plane2", id="old node before the rollout"),
         pytest.param("9:after:node-loss@kube-ovn-control-plane2", id="old node while it is the sb leader"),
-        pytest.param("11:before:node-loss@kube-ovn-control-plane3", id="remaining node at the first kick"),
+        pytest.param("14:before:node-loss@kube-ovn-control-plane3", id="remaining node at the first kick"),
     ],
 )
 def test_manual_removal_stops_safely_if_node_is_lost(fault):
