@@ -13,11 +13,27 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
+from enum import IntEnum
 from pathlib import Path
 from typing import NamedTuple
 
 _PROC = Path("/proc")
 _POLL_SECONDS = 0.05
+_EXEC_SECONDS = 1.0
+"""The longest wait for a process to finish ``execve``."""
+_MAX_ENVIRONMENT_BYTES = 6 << 20
+"""Linux's limit for the arguments and the environment of a program."""
+
+
+class _Field(IntEnum):
+    """The numbers that proc_pid_stat(5) gives to the fields of /proc/PID/stat."""
+
+    STATE = 3
+    PARENT = 4
+    MEMORY_SIZE = 23
+    CODE_START = 26
+    ENVIRONMENT_START = 50
+    ENVIRONMENT_END = 51
 
 
 class _Process(NamedTuple):
@@ -73,12 +89,36 @@ def _find_descendants(known: set[int], marker: str) -> set[int]:
 def _read_proc(marker: str) -> Iterator[_Process]:
     for entry in _PROC.glob("[0-9]*"):
         environment = b""
-        with suppress(OSError):  # The environment of another user's process is not readable.
-            environment = (entry / "environ").read_bytes()
-        with suppress(OSError, ValueError):  # The process has just exited.
-            state, parent = (entry / "stat").read_bytes().rpartition(b")")[2].split()[:2]
-            if state not in (b"Z", b"X"):
-                yield _Process(int(entry.name), int(parent), f"{marker}=".encode() in environment)
+        with suppress(OSError, LookupError):  # The environment of another user's process is not readable.
+            environment = _read_environment(entry)
+        with suppress(OSError, LookupError):  # The process has just exited.
+            stat = _read_stat(entry)
+            if stat[_Field.STATE] not in (b"Z", b"X"):
+                yield _Process(int(entry.name), int(stat[_Field.PARENT]), f"{marker}=".encode() in environment)
+
+
+def _read_environment(entry: Path) -> bytes:
+    """Return a process's environment. During ``execve`` it reads as empty, which would hide a starting daemon."""
+    deadline = time.monotonic() + _EXEC_SECONDS
+    while True:
+        # A single read cannot be cut short by an execve, unlike a series of reads.
+        with (entry / "environ").open("rb", buffering=0) as file:
+            environment = file.read(_MAX_ENVIRONMENT_BYTES)
+        if environment or _has_no_environment(_read_stat(entry)) or time.monotonic() >= deadline:
+            return environment
+        time.sleep(0.001)
+
+
+def _has_no_environment(stat: dict[int, bytes]) -> bool:
+    if stat[_Field.MEMORY_SIZE] == b"0":  # This is a kernel thread, or a process that has exited.
+        return True
+    is_loaded = stat[_Field.CODE_START] != b"0"  # execve sets this address after it has copied the environment.
+    return is_loaded and stat[_Field.ENVIRONMENT_START] == stat[_Field.ENVIRONMENT_END]
+
+
+def _read_stat(entry: Path) -> dict[int, bytes]:
+    after_name = (entry / "stat").read_bytes().rpartition(b")")[2]  # The name can contain spaces and parentheses.
+    return dict(enumerate(after_name.split(), start=_Field.STATE))
 
 
 def _run_ps() -> Iterator[_Process]:

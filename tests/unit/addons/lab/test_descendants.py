@@ -43,6 +43,20 @@ def test_terminate_descendants_spares_other_lab(script: str) -> None:
         assert (is_running(child), is_running(other.pid)) == (False, True)
 
 
+def test_terminate_descendants_finds_orphan_during_execve(tmp_path: Path) -> None:
+    script = tmp_path / "again.sh"
+    script.write_text('exec sh "$0"\n')  # This process spends much of its time in execve.
+    with subprocess.Popen(["true"]) as finished_command:
+        finished_command.wait()
+    for _ in range(20):
+        marker = create_marker()
+        with subprocess.Popen(["sh", script], env={**os.environ, marker: "1"}) as orphan:
+            terminate_descendants(finished_command, marker, 2.0)
+            has_survived = is_running(orphan.pid)
+            orphan.kill()
+        assert not has_survived
+
+
 @pytest.mark.slow
 def test_lab_terminates_background_job_when_command_exits(tmp_path: Path) -> None:
     with start_process("lab", "--", "sh", "-c", "/bin/sleep 300 & echo $!; exit 9", state=tmp_path) as lab:
