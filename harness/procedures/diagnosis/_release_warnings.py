@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.cluster import kube_ovn_releases as releases
 from harness.cluster._running_releases import find_central_releases, find_failing_controller_release
+from harness.cluster._unexamined import describe_unexamined, find_unexamined
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import WARN, Check
 from harness.util.phrases import join_names
@@ -15,7 +16,6 @@ from harness.util.quoting import word
 
 def find_release_warnings(view: ClusterView) -> Iterator[Check]:
     """Yield the VERSION warnings that apply to every plan on the cluster in ``view``."""
-    kubernetes = view.versions.kubernetes
     if release := find_failing_controller_release(view):
         restart = f"kubectl rollout restart deployment/{CONTROLLER} -n {word(view.namespace)}"
         yield Check(
@@ -26,21 +26,12 @@ def find_release_warnings(view: ClusterView) -> Iterator[Check]:
             "upgrade Kube-OVN. New plans restart the controller near their end. "
             f"After any other leader change, restart it yourself: {restart}",
         )
-    unexamined = {}
-    for release in find_central_releases(view):
-        if not releases.is_examined(release):
-            unexamined[f"Kube-OVN {release}"] = f"Kube-OVN {releases.describe_examined(release)}"
-    if kubernetes > releases.NEWEST_KUBERNETES:
-        unexamined[_name_kubernetes(kubernetes)] = f"{_name_kubernetes(releases.NEWEST_KUBERNETES)} and earlier"
-    if unexamined:
+    versions = [view.versions, *(replace(view.versions, kube_ovn=release) for release in find_central_releases(view))]
+    if unexamined := find_unexamined(versions):
         yield Check(
             "VERSION",
             WARN,
-            f"ovnswap has not been checked against {join_names(unexamined)}",
+            describe_unexamined(versions),
             f"its plans and its simulator are based on {join_names(dict.fromkeys(unexamined.values()))}",
             "upgrade ovnswap, or try the change on a test cluster with the same releases first",
         )
-
-
-def _name_kubernetes(release: tuple[int, int]) -> str:
-    return f"Kubernetes {release[0]}.{release[1]}"

@@ -1,0 +1,23 @@
+"""Tests for the sentence about releases that were not examined."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
+from harness.cluster._unexamined import describe_unexamined
+from harness.cluster.spec import TODAY
+
+
+def test_describe_unexamined_is_empty_for_default_profiles() -> None:
+    assert describe_unexamined([*CURRENT_PROFILES, *VERSION_PROFILES]) == ""
+
+
+def test_describe_unexamined_is_empty_if_release_is_unknown() -> None:
+    assert describe_unexamined([replace(TODAY, kube_ovn="")]) == ""
+
+
+def test_describe_unexamined_names_each_unexamined_release_once() -> None:
+    newer = replace(TODAY, kube_ovn="v1.20.3")
+    sentence = describe_unexamined(iter([replace(TODAY, kubernetes=(1, 60)), newer, TODAY, newer]))
+    assert sentence == "ovnswap has not been checked against Kube-OVN v1.20.3 and Kubernetes 1.60"
