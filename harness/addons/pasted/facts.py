@@ -16,7 +16,7 @@ from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.pasted.file_checks import FileCheck, find_file_checks
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
-from harness.addons.pasted.kube_objects import ParsedObject, as_node, as_pod, parse_objects
+from harness.addons.pasted.kube_objects import ParsedObject, as_node, as_pod, check_yaml_size, parse_objects
 from harness.addons.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
 from harness.addons.pasted.line_prefixes import leading_timestamp, parse_timestamp, strip_line_prefixes
 from harness.addons.pasted.listings import Listing, split_tables
@@ -146,6 +146,8 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
 
     Raise :class:`BadInput` if no input has cluster information, or if relevant content cannot be parsed.
     """
+    for text in texts:
+        check_yaml_size(text.name, text.content)
     facts = PastedFacts()
     for text in texts:
         before, logged = facts.size, len(facts.logs)

@@ -19,7 +19,6 @@ from harness.addons.pasted._unexplained import describe_unexplained, explain_err
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, check_one_cluster, gather_facts
 from harness.addons.pasted.installation import check_overrides
-from harness.addons.pasted.kube_objects import check_yaml_size
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
 from harness.addons.pasted.transcript import InputProblem, Text
 from harness.errors import BadInput, Refused
@@ -49,8 +48,6 @@ def read_cluster(
         partly: Accept a single server's status, as for a status report. A plan needs both databases and the pods.
         strict: Reject an input without cluster information instead of listing it in ``unread``.
     """
-    for text in texts:
-        check_yaml_size(text.name, text.content)
     # Use only the newest file from ovnswap collect, because each one describes the whole cluster. Otherwise, the old
     # status of a server that is now unresponsive would appear current.
     collected_at = {text: at for text in texts if (at := collection_time(text.content)) is not None}

@@ -4,9 +4,10 @@ import json
 
 import pytest
 
-from harness.addons.pasted import kube_objects, reader
+from harness.addons.pasted import facts, kube_objects, reader
 from harness.addons.pasted.transcript import Text
 from harness.errors import BadInput
+from tests.support.cli import PAGE, ovnswap
 
 LIMIT = 2000
 
@@ -22,7 +23,7 @@ def list_pods(count):
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_oversized_yaml_is_refused_before_parsing(monkeypatch, line_end):
-    monkeypatch.delattr(reader, "gather_facts")
+    monkeypatch.delattr(facts, "split_sections")
     content = (list_pods(1) + list_pods(100) + "$ date\n").replace("\n", line_end)
     with pytest.raises(BadInput, match=r"pods\.txt\D+7\b.*-o json"):
         reader.read_cluster([Text("pods.txt", content)])
@@ -32,3 +33,14 @@ def test_oversized_yaml_is_refused_before_parsing(monkeypatch, line_end):
 def test_limit_ignores_json_and_applies_to_each_command(content):
     assert len(content) > LIMIT
     assert kube_objects.check_yaml_size("pods.txt", content) is None
+
+
+@pytest.mark.parametrize(("other_files", "exit_code"), [((), 2), (("pods.txt", "nb.txt", "sb.txt"), 0)])
+def test_status_never_parses_oversized_yaml(monkeypatch, tmp_path, other_files, exit_code):
+    parsed, split_sections = [], facts.split_sections
+    monkeypatch.setattr(facts, "split_sections", lambda text: parsed.append(text.name) or split_sections(text))
+    (tmp_path / "large.yaml").write_text(list_pods(100))
+    result = ovnswap("status", str(tmp_path / "large.yaml"), *(str(PAGE / name) for name in other_files))
+    assert result.exit_code == exit_code
+    assert "exceeds the limit" in result.stderr
+    assert not any(name.endswith("large.yaml") for name in parsed)
