@@ -13,6 +13,7 @@ from itertools import takewhile
 
 from harness.addons.cmdline import detect as tools
 from harness.addons.cmdline.prompts import parse_prompted_command
+from harness.addons.runbooks.formats import _hash_lines as hash_lines
 from harness.addons.runbooks.formats import ansible as playbook
 from harness.addons.runbooks.formats import host_hints as machines
 from harness.addons.runbooks.formats import inline_commands as loose
@@ -73,7 +74,7 @@ def parse_runbook_parts(text: str) -> list[SourceCommand | Heading]:
     If the runbook shows a Helm values file with MASTER_NODES, that value is added to each ``helm upgrade`` command that
     does not set MASTER_NODES itself.
     """
-    all_parts, rollback_lines = list(_RunbookParser(markup.strip_markup(text)).parse_parts()), find_rollback_lines(text)
+    all_parts, rollback_lines = _parse_document(markup.strip_markup(text)), find_rollback_lines(text)
     commands = {part.text for part in all_parts if isinstance(part, SourceCommand) and not part.aside}
     values = _IN_VALUES.search(text)
     for part in all_parts:
@@ -100,16 +101,31 @@ def find_rollback_lines(text: str) -> range:
     return range(first, len(lines) + 1) if first else range(0)
 
 
+def _parse_document(numbered: list[tuple[int, str]]) -> list[SourceCommand | Heading]:
+    """Return all commands and headings. Without code blocks, the whole document decides what a leading ``#`` means."""
+    parser = _RunbookParser(numbered)
+    parts = list(parser.parse_parts())
+    if parser.has_code_blocks:
+        return parts
+    commands, lines = [part for part in parts if isinstance(part, SourceCommand)], dict(numbered)
+    if hash_lines.is_hash_comment(commands, lines):
+        return list(_RunbookParser(numbered, is_hash_comment=True).parse_parts())
+    for command in hash_lines.find_ambiguous(commands, lines):
+        command.aside = hash_lines.EXPECTED_CLEAR_PROMPT
+    return parts
+
+
 class _RunbookParser:
-    def __init__(self, numbered: list[tuple[int, str]]) -> None:
+    def __init__(self, numbered: list[tuple[int, str]], *, is_hash_comment: bool = False) -> None:
+        self._is_hash_comment = is_hash_comment
         self._numbers = [number for number, _ in numbered]
         self._lines = lines = [line for _, line in numbered]
         self._playbooks = playbook.find_playbooks(numbered)
-        self._fenced = any(_CODE_FENCE_PATTERN.match(line) for line in lines)
+        self.has_code_blocks = any(_CODE_FENCE_PATTERN.match(line) for line in lines)
         self._closing, self._is_output_block, self._prompted, self._mixed = "", False, False, False
         self._manifest = False
         prompts = (parse_prompted_command(line) for line in lines)
-        self._session = not self._fenced and any(prompt is not None and prompt[1] for prompt in prompts)
+        self._session = not self.has_code_blocks and any(prompt is not None and prompt[1] for prompt in prompts)
         self._parse_attempts = 0
         self._prose: list[str] = []
         self._machines = ""
@@ -129,7 +145,7 @@ class _RunbookParser:
             if self._handle_fence(line, at):
                 continue
             heading = None if self._closing else _HEADING_PATTERN.fullmatch(line)
-            if heading and not (heading[1] and not self._fenced):
+            if heading and not (heading[1] and not self.has_code_blocks):
                 self._last, self._prose, self._machines = None, [], machines.find_named_hosts(heading[1] or heading[2])
                 yield Heading(number, (heading[1] or heading[2]).strip())
                 for piece in loose.find_inline_commands((heading[1] or heading[2]).strip()):
@@ -223,6 +239,8 @@ class _RunbookParser:
         return [loose.InlineCommand(stripped)]
 
     def _parse_prose_line(self, line: str, at: int) -> list[loose.InlineCommand]:
+        if self._is_hash_comment and hash_lines.has_leading_hash(line):
+            return []
         if (
             self._session
             and self._last is not None
