@@ -17,6 +17,7 @@ import importlib
 import importlib.util
 from typing import TYPE_CHECKING
 
+from harness.cluster._duplicate_nodes import check_distinct_nodes
 from harness.errors import BadInput
 from harness.util import extras
 
@@ -77,6 +78,7 @@ def create(backend: str, spec: ClusterSpec, tape: Tape | None = None, *, keep: b
     if spec.members < 1 or spec.spares < 0:
         seen = f"invalid cluster size (members: {spec.members}, spares: {spec.spares})"
         raise BadInput(seen, todo="use at least 1 member and 0 or more spares")
+    check_distinct_nodes(spec)
     if backend == "ovsdb":
         from harness.executors.ovsdb.executor import OvsdbExecutor
 

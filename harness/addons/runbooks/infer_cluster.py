@@ -19,6 +19,7 @@ from harness.addons.runbooks.name_mapping import ExampleCluster, is_placeholder
 from harness.addons.runbooks.sections import ProcedureSection
 from harness.addons.runbooks.to_steps import find_target
 from harness.cluster import DATABASES, Database
+from harness.cluster._duplicate_nodes import find_duplicate_node
 from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec, ServerId
@@ -145,6 +146,11 @@ class InferredCluster:
     has_named_target: bool = False
     """Whether the target node's name comes from the file."""
 
+    @property
+    def is_consistent(self) -> bool:
+        """Whether a lab can be created. If two roles got the same address, they also have the same name."""
+        return not find_duplicate_node(self.spec)
+
     def describe(self) -> str:
         """Describe the cluster's nodes and its non-default settings."""
         pairs = tuple(zip(self.spec.node_names(), self.spec.addresses(), strict=True))
@@ -251,14 +257,12 @@ def infer_procedure_cluster(
         ]
         return InferredCluster(section.verb, section.line, node, spec, False)
     new, new_address = section.newcomer, ""
+    address = pairs.get(target_name) or kicked or _infer_target_address(section, example)
     if section.verb == PlanVerb.REPLACE:
         fresh = [entry for entry in listed if example_addresses and entry not in example_addresses]
         new_address = (
-            pairs.get(new)
-            or next(iter(fresh), "")
-            or mentioned.guess_target_address(is_joining=True, other=pairs.get(target_name) or kicked)
+            pairs.get(new) or next(iter(fresh), "") or mentioned.guess_target_address(is_joining=True, other=address)
         )
-    address = pairs.get(target_name) or kicked or _infer_target_address(section, example)
     if not address and not listed and section.verb in (PlanVerb.ADD, PlanVerb.REMOVE, PlanVerb.REPLACE):
         address = mentioned.guess_target_address(is_joining=section.verb == PlanVerb.ADD, other=new_address)
     known_addresses = list(listed) if listed or example_addresses else mentioned.addresses
@@ -281,6 +285,7 @@ def infer_procedure_cluster(
         known_addresses,
         address,
         from_commands=bool(listed or (mentioned.address_lists and not example_addresses)),
+        new_address=new_address,
     )
     spares = (
         [address]
@@ -331,6 +336,7 @@ def _infer_target_address(section: ProcedureSection, example: ExampleCluster) ->
         return ""
     last, scaled = central[-1], _final_replicas(section)
     dropped = [member for member in dict.fromkeys([*example.members, *example.ids.values()]) if member not in last]
+    dropped = dropped or [member for member in central[0] if member not in last]
     if section.verb != PlanVerb.ADD:
         if section.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and len(dropped) == 1:
             return dropped[0]
@@ -350,12 +356,13 @@ def _final_replicas(section: ProcedureSection) -> int | None:
 
 
 def _infer_members(
-    section: ProcedureSection, known: Sequence[str], address: str, *, from_commands: bool
+    section: ProcedureSection, known: Sequence[str], address: str, *, from_commands: bool, new_address: str
 ) -> tuple[list[str], str]:
     """Return the initial members, in NODE_IPS order where known, and the target node's address.
 
     ``known`` holds the member addresses found in the file. ``from_commands`` is true if they come from address lists
-    that the procedure sets. Such lists describe the end state, so they exclude a departing member.
+    that the procedure sets. Such lists describe the end state, so they exclude a departing member. ``new_address``
+    is the address of a replacement's new node, or "".
     """
     members = [member for member in known if section.verb != PlanVerb.ADD or member != address]
     if not members or members == [address]:
@@ -384,7 +391,7 @@ def _infer_members(
         # Assume that a recovery targets the first node of NODE_IPS, which bootstraps the new cluster. Assume that any
         # other procedure targets the last node.
         return members, members[0 if section.verb == PlanVerb.RECOVER else -1]
-    address = address or next_free_address(members)
+    address = address or next_free_address([*members, new_address] if new_address else members)
     return (members if address in members else _insert_address(members, address)), address
 
 

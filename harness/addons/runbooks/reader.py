@@ -247,7 +247,7 @@ def read_runbook(
         if uses_responses:
             spec, at = (
                 (spec_from_view(view, f"{text} {target_node.name}"), target_node.name)
-                if matches_cluster or inferred is None
+                if matches_cluster or inferred is None or not inferred.is_consistent
                 else (inferred.spec, inferred.node)
             )
             traced = _trace_file(text, name, spec, at, get_stubs(), dry=bool(procedures[1:]))[0]
@@ -459,10 +459,9 @@ def _survey_with_stubs(
             clusters.infer_procedure_cluster(section, example, default_spec, text, first=not number)
             for number, section in procedures
         ]
-        if not (uses_responses and inferences) or (_with_explicit_nodes(inferences[0].spec), inferences[0].node) == (
-            _with_explicit_nodes(spec),
-            node,
-        ):
+        if not (uses_responses and inferences and inferences[0].is_consistent):
+            break
+        if (_with_explicit_nodes(inferences[0].spec), inferences[0].node) == (_with_explicit_nodes(spec), node):
             break
         spec, node = inferences[0].spec, inferences[0].node
     return parsed, inferences, uses_responses

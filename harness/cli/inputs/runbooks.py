@@ -13,6 +13,7 @@ from harness.addons.gate.subject import request_for_plan, translate_plan
 from harness.addons.runbooks import reader as runbook
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
+from harness.cluster._duplicate_nodes import check_distinct_nodes
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
@@ -53,11 +54,12 @@ def lab_for_runbook(
 
     By default, the lab copies ``inferred_cluster``, the cluster that the runbook describes. ``requested_spec`` is the
     lab that the command-line options specify. It is used instead if the user set the number of members or spares, or
-    chose a ``node`` that the runbook's cluster lacks.
+    chose a ``node`` that the runbook's cluster lacks. Raise :class:`BadInput` if that cluster is inconsistent.
     """
     sources = {context.get_parameter_source(option) for option in ("members", "spares")}
     has_size_option = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
     inferred = inferred_cluster.spec
+    check_distinct_nodes(inferred)
     if has_size_option or (node and node not in inferred.node_names()):
         return with_installation_settings(inferred, requested_spec)
     return replace(

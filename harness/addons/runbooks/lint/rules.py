@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from harness.addons.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine, UnsimulatedCommand
 from harness.addons.runbooks.lint import checks
+from harness.addons.runbooks.lint._chart_upgrades import expand_chart_upgrades
 from harness.addons.runbooks.lint._conversion import check_standalone_conversion
 from harness.addons.runbooks.lint._guesses import is_guessed_removal, mark_as_guess
 from harness.addons.runbooks.lint.base import (
@@ -23,10 +24,9 @@ from harness.addons.runbooks.lint.base import (
     build_rule,
 )
 from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
-from harness.addons.runbooks.reader import Runbook, RunbookStep, suggest_sandbox
-from harness.cluster import CENTRAL, ClusterView
+from harness.addons.runbooks.reader import Runbook, suggest_sandbox
+from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
-from harness.procedures.steps import Scale, SetEnv, UpgradeChart
 
 NO_BACKUP = "NO-BACKUP"
 RULES: tuple[Rule, ...] = (
@@ -115,7 +115,7 @@ ROOT_CAUSE_RULES = (
 
 def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
     """Return the findings for one procedure, sorted by line. A line that is not understood is also an error."""
-    context = LintContext(replace(runbook, steps=tuple(_expand_chart_upgrades(runbook, view))), view)
+    context = LintContext(replace(runbook, steps=tuple(expand_chart_upgrades(runbook, view))), view)
     findings = [
         *unrecognized_line_findings(
             runbook.name, runbook.unclear, suggest_sandbox(runbook.name) if runbook.exported is None else ""
@@ -162,22 +162,6 @@ def untried_line_findings(name: str, commands: Iterable[UnsimulatedCommand]) -> 
         if command.why == UNKNOWN_HOST:
             fix = f"name the node in the text directly above the command, or write: ssh NODE {command.text[:80]}"
         yield build_line_finding(NOT_TRIED, name, command.line, command.text[:160], fix, command.why)
-
-
-def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
-    """Yield the procedure's steps, and add the implicit effects of each Helm upgrade that sets MASTER_NODES.
-
-    These are a step that scales ovn-central, and steps that set NODE_IPS and OVN_DB_IPS.
-    """
-    for written in procedure.steps:
-        yield written
-        if not isinstance(written.step, UpgradeChart) or not written.step.addresses:
-            continue
-        yield replace(written, step=Scale(CENTRAL, len(written.step.addresses)))
-        for workload in view.workloads:
-            for variable in ("NODE_IPS", "OVN_DB_IPS"):
-                if variable in workload.env:
-                    yield replace(written, step=SetEnv(workload.kind, workload.name, variable, written.step.addresses))
 
 
 def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, reason: str = "") -> LintFinding:
