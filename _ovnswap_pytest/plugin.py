@@ -532,6 +532,7 @@ class BackendTally:
         if not (self._shows_summary or deselected):
             return
         from harness import kind_session
+        from harness.report._tested_releases import format_releases
         from harness.report.pytest_summary import summary_line
         from harness.report.scenario_summary import format_summary
 
@@ -549,6 +550,8 @@ class BackendTally:
             terminalreporter.write_line(f"backend {name} is required, but no test ran on it", red=True)
         if self._installation is not None:
             terminalreporter.write_line(kind_session.format_installation(self._installation))
+        for line in format_releases(self._run_log.versions):
+            terminalreporter.write_line(line)
         terminalreporter.write_line(summary_line(self.counts))
 
     def _unused_required_backends(self) -> list[str]:

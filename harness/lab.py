@@ -13,6 +13,7 @@ from dataclasses import replace
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, LabResources, find_optional_method, list_leftovers
+from harness.report.scenario_runs import current_log
 from harness.tape import Tape
 
 
@@ -51,6 +52,8 @@ class Lab:
         if self._time_scale is not None:
             spec = replace(spec, time_scale=self._time_scale)
         executor = executors.create(self.backend, spec, tape=tape, keep=self._keep)
+        if self.backend != "kind":  # A kind cluster runs the installed releases, which may differ from the spec.
+            current_log().versions.add(spec.versions)
         try:
             yield executor
         finally:

@@ -156,6 +156,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self._step = 0, "before the first step"
         self._procedure = _procedure_label(plan)
         self.record_initial_state(before := executor.view())
+        current_log().versions.add(before.versions)
         # A production run exempts every quorum loss, because an unknown fault may have caused it. Turn that exemption
         # off, because a scenario knows all its faults.
         self.monitor.context.excused_until = -1.0

@@ -11,7 +11,7 @@ from harness import executors
 from harness.cli.interrupts import protect_cleanup
 from harness.cli.output import print_message, write_with_fallback
 from harness.cli.rehearsal_output import RehearseOptions, live_events
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Versions
 from harness.cluster.faults import FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
@@ -216,13 +216,14 @@ class _Progress(runs.ComparisonListener):
         self._total = total
         self.node_names: dict[str, str] = {}
         self.releases = ""
+        self.versions: Versions | None = None
 
     def start_case(self, number: int, case: Case) -> None:
         print_message(f"case {number} of {self._total}: {formatting.describe_case(case)}; installing ovn-central")
 
     def use_lab(self, names: Mapping[str, str], view: ClusterView) -> None:
         self.node_names.update(names)
-        versions = view.versions
+        self.versions = versions = view.versions
         kubernetes = ".".join(map(str, versions.kubernetes))
         self.releases = (
             f"; Kubernetes {kubernetes}, Kube-OVN {versions.kube_ovn or 'unknown'}, OVS {versions.ovs or 'unknown'}"
@@ -252,7 +253,13 @@ def _run_cases(
     except KeyboardInterrupt:
         is_interrupted = True
     report = formatting.ComparisonReport(
-        BACKEND, lab + progress.releases, progress.node_names, len(predictions), comparisons, request.words
+        BACKEND,
+        lab + progress.releases,
+        progress.node_names,
+        len(predictions),
+        comparisons,
+        request.words,
+        versions=progress.versions,
     )
     if options.form == "json":
         write_with_fallback(json_data.dump(formatting.comparison_data(report)), options.path)

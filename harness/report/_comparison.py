@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from harness.cluster import Versions
+from harness.cluster._unexamined import describe_unexamined
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal._comparison.agreement import Aspect
 from harness.rehearsal._comparison.runs import Comparison
@@ -13,6 +15,7 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary
+from harness.report._tested_releases import serialize_releases
 from harness.report.rehearsal_text import (
     VERDICT_NAMES,
     event_log_lines,
@@ -37,6 +40,7 @@ class ComparisonReport:
         lab: A description of what was installed in the lab.
         node_names: The name that each of the user's nodes has in the lab.
         planned: The number of cases to run. There are fewer ``comparisons`` if the rehearsal stopped early.
+        versions: The releases that the lab reported, or None if no case was started.
     """
 
     backend: str
@@ -45,6 +49,7 @@ class ComparisonReport:
     planned: int
     comparisons: Sequence[Comparison]
     replay_arguments: ReplayArguments
+    versions: Versions | None = None
 
     @property
     def verdict(self) -> str:
@@ -77,7 +82,10 @@ def comparison_lines(report: ComparisonReport, *, details: bool) -> list[str]:
     for number, comparison in enumerate(report.comparisons, 1):
         lines += ["", f"case {number} of {report.planned}: {describe_case(comparison.case)}"]
         lines += [f"  {line}" for line in _case_lines(comparison, report, details=details)]
-    return [*lines, "", _verdict_line(report)]
+    lines.append("")
+    if report.versions is not None and (unexamined := describe_unexamined([report.versions])):
+        lines.append(f"warning: {clean(unexamined)}")
+    return [*lines, _verdict_line(report)]
 
 
 def _case_lines(comparison: Comparison, report: ComparisonReport, *, details: bool) -> list[str]:
@@ -166,6 +174,7 @@ def comparison_data(report: ComparisonReport) -> dict[str, Any]:
         "kind": "ComparedRehearsal",
         "backend": report.backend,
         "lab": report.lab,
+        **serialize_releases(report.versions),
         "nodes": dict(report.node_names),
         "verdict": report.verdict,
         "plannedCases": report.planned,

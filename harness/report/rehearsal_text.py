@@ -30,6 +30,7 @@ from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report._brief import WIDTH, Remark, describe_cause, format_remarks, list_disruptions, list_omissions
 from harness.report._exposure_text import exposure_data, exposure_lines
 from harness.report._switch_text import format_switch_facts, serialize_restarts
+from harness.report._tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count
 from harness.util import compiled
 from harness.util.quoting import clean
@@ -178,6 +179,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
         lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
     elif passed:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
+    lines += format_releases([rehearsal.case.spec.versions])
     lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     lines += [
@@ -221,15 +223,17 @@ def _evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
 
 
 def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
-    """Return the lines below the verdict: the cause of a failure, or else the coverage, limits and warnings."""
+    """Return the lines below the verdict: the releases, and a failure's cause or the coverage, limits and warnings."""
+    versions = [rehearsal.case.spec.versions]
     if (failure := find_worst_failure(rehearsal)) is not None:
-        return [f"cause: {describe_cause(failure.shortest_run)}"]
+        return [f"cause: {describe_cause(failure.shortest_run)}", *format_releases(versions)]
     if not rehearsal.tally.runs:
         return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
     coverage = Remark("coverage", "every fault type was tried at every step that changes the cluster")
     if gaps := describe_gaps(rehearsal):
         coverage = Remark("sample", gaps, "not every fault type was tried at every step")
-    return format_remarks([coverage, *_list_limits(rehearsal), *_list_warnings(rehearsal)])
+    releases = list_release_remarks(versions)
+    return format_remarks([coverage, *_list_limits(rehearsal), *releases, *_list_warnings(rehearsal)])
 
 
 def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
@@ -510,6 +514,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "subject": subject(rehearsal.case),
         "planDigest": rehearsal.digest,
         "where": rehearsal.where,
+        **serialize_releases(rehearsal.case.spec.versions),
         "seed": rehearsal.case.seed,
         "runs": tally.runs,
         "exemptRuns": tally.exempt_runs,

@@ -14,6 +14,8 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
+from harness.cluster import Versions
+
 if TYPE_CHECKING:
     from harness.cluster.recording import Recording
 
@@ -66,10 +68,16 @@ class RunLog:
     excused: list[ExemptedViolation] = field(default_factory=list)
     records_timelines: bool = False
     build_timeline: Callable[[], Recording] | None = None
+    versions: set[Versions] = field(default_factory=set)
+    """The releases of the clusters that the tests used."""
 
     def to_data(self) -> dict[str, Any]:
         """Return plain values that pytest-xdist can send from a worker to the controller."""
-        data = {"runs": list(map(asdict, self.runs)), "excused": list(map(asdict, self.excused))}
+        data = {
+            "runs": list(map(asdict, self.runs)),
+            "excused": list(map(asdict, self.excused)),
+            "versions": list(map(asdict, self.versions)),
+        }
         plain: dict[str, Any] = json.loads(json.dumps(data))  # xdist rejects subclasses of str, such as tagged text.
         return plain
 
@@ -77,6 +85,9 @@ class RunLog:
         """Add the entries of a log that was serialized with :meth:`to_data`."""
         self.runs += [RunMetrics(**run) for run in data["runs"]]
         self.excused += [ExemptedViolation(**violation) for violation in data["excused"]]
+        self.versions |= {
+            Versions(tuple(entry["kubernetes"]), entry["kube_ovn"], entry["ovs"]) for entry in data.get("versions", ())
+        }
 
 
 _CURRENT_LOG: ContextVar[RunLog | None] = ContextVar("ovnswap_run_log", default=None)

@@ -85,6 +85,29 @@ SWAP = """
 """
 
 
+def test_summary_names_examined_releases_without_warning(suite: pytest.Pytester) -> None:
+    suite.makepyfile(SWAP)
+    result = run(suite)
+    assert "tested: Kube-OVN v1.13.15; Kubernetes 1.20" in result.outlines
+    assert "not been checked" not in result.stdout.str()
+
+
+def test_summary_warns_about_unexamined_releases(suite: pytest.Pytester) -> None:
+    suite.makepyfile(
+        """
+        from harness.cluster import Versions
+        from harness.cluster.spec import ClusterSpec
+        def test_releases(ovn):
+            ovn(ClusterSpec(versions=Versions((1, 60), "v1.20.1")))
+            ovn(ClusterSpec(versions=Versions((1, 27), "master")))
+        """
+    )
+    result = run(suite)
+    result.assert_outcomes(passed=1)
+    assert "tested: Kube-OVN master and v1.20.1; Kubernetes 1.27 and 1.60" in result.outlines
+    assert "warning: ovnswap has not been checked against Kube-OVN v1.20.1 and Kubernetes 1.60" in result.outlines
+
+
 def test_scenarios_run_on_sim_by_default(suite: pytest.Pytester) -> None:
     suite.makepyfile(SWAP)
     result = run(suite, "-v")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from contextlib import closing
 from dataclasses import replace
@@ -41,6 +42,7 @@ from harness.cli.options.run import reconstruct_command
 from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_request, add_verbs
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
+from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
@@ -63,6 +65,7 @@ from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
 from harness.report._switch_text import format_run_restarts
+from harness.report._tested_releases import format_releases, serialize_releases
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.util.signals import block_signals
 
@@ -317,6 +320,7 @@ def _rehearse(
         if plan is not None:
             rehearsing.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
+        _report_releases(spec.versions)
         _run_once(
             context, replace(case, hits=planned_faults), source.backend, replay_arguments, options.form, options.path
         )
@@ -444,6 +448,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             context.meta[ARGUMENTS],
             stubs=tuple(map(str, script.stubs)),
         )
+        _report_releases(case.spec.versions)
         text, code = as_is.run_script_once(script, case, replay_arguments, options.form)
     else:
         results = as_is.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)
@@ -453,7 +458,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             else "\n".join(as_is.format_script_results(file, results))
         )
         code = apply_min_coverage(results.exit_code, results.coverage_level, options.at_least)
-    write(text, options.path)
+    write(_add_releases(text, case.spec.versions, options), options.path)
     if options.is_one_run and code is ExitCode.FAILED:
 
         def run_script(other: Case) -> single_run.RunSummary:
@@ -461,6 +466,16 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
 
         _report_ovs_bug(explain_ovs_bug(run_script(case), run_script))
     context.exit(code)
+
+
+def _add_releases(report: str, versions: Versions, options: RehearseOptions) -> str:
+    """Return the formatted ``report`` of a script with the releases on which it ran. An event log is unchanged."""
+    if options.form == "json":
+        return data.dump(json.loads(report) | serialize_releases(versions))
+    if options.is_one_run:
+        return report
+    verdict, *rest = report.split("\n")
+    return "\n".join([verdict, *format_releases([versions]), *rest])
 
 
 def _validate_options(options: RehearseOptions, backend: str, subject: str) -> None:
@@ -504,6 +519,12 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             why="the timing of real servers cannot be controlled",
             todo="remove --schedules, or use --backend sim",
         )
+
+
+def _report_releases(versions: Versions) -> None:
+    """Print the releases of a single run to stderr, because its stdout is an event log."""
+    for line in format_releases([versions]):
+        print_message(line)
 
 
 def _report_ovs_bug(description: str) -> None:
@@ -560,6 +581,7 @@ def _run_once(
         "kind": "RehearsalRun",
         **summary_data(summary, replay_arguments),
         "ovsBug": ovs_bug or None,
+        **serialize_releases(case.spec.versions),
     }
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)

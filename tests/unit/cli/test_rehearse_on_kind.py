@@ -274,3 +274,10 @@ def test_rehearse_reports_and_deletes_cluster_if_installation_stops(cluster, mon
     assert "verdict: inconclusive: 0 of 2" in result.stdout
     assert len(labs) == 1
     assert cluster.events == ["create", "delete"]
+
+
+def test_rehearse_warns_if_lab_runs_unexamined_release(monkeypatch) -> None:
+    substitute_kind(monkeypatch)
+    result = rehearse(*REMOVE, "--no-faults", "--kube-ovn", "v1.16.40")
+    assert result.stdout.splitlines()[-2] == "warning: ovnswap has not been checked against Kube-OVN v1.16.40"
+    assert result.exit_code == ExitCode.OK
