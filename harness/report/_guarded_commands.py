@@ -276,7 +276,10 @@ def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Seq
     nodes = [*dict.fromkeys([*(pod.node for pod in _find_serving_pods(view) if pod.node), step.node])]
     nodes += [node for node in _find_listed_nodes(view) if node not in nodes and _is_member(view, node)]
     waits = list(_wait_for_members(view, nodes, are_all_members=True))
+    first_transfers = {lines.transfer_leadership(view, pod.name, DATABASES[0]) for pod in _find_serving_pods(view)}
     for command in commands:
+        if command in first_transfers and can_transfer_stop_leader(view):
+            yield from waits  # The transfer can already stop the pod that is about to be deleted.
         deletion = find_tag(command, PodDeletion)
         if deletion is not None and (pod := view.central_pod(deletion.node)) is not None:
             yield from (*waits, *_check_pods_can_return(view, [pod], (step.node,)), *waits)
@@ -297,6 +300,8 @@ def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[str]:
     yield from (*waits, *_check_pods_can_return(view, candidates))
     for pod in victims:
         yield from _move_leaders_off(view, pod) if pod in serving else ()
+    if any(pod in serving for pod in victims):
+        yield from lines.await_checker(view)
     yield from waits
 
 

@@ -200,7 +200,9 @@ def _impact_lines(
     times = estimate_durations(plan, view)
     if times.seconds:
         waits = " and ".join(f"{seconds:.0f} s in {name}" for name, seconds in zip(("nb", "sb"), stalls, strict=False))
-        pause = f"Writes pause for up to {waits} (simulated)." if stalls else "The pause of writes was not measured."
+        pause = "The pause of writes was not measured."
+        if stalls:
+            pause = f"Writes pause for about {waits} (simulated; some runs and real clusters pause longer)."
         yield f"The change takes about {format_minutes(times.total)}. {pause}"
     if rows:
         yield f"Server failures tolerated in the worst case: {format_lowest_tolerance(rows)}"

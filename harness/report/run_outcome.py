@@ -143,7 +143,8 @@ def outcome_lines(run: RunOutcome) -> list[str]:
 
 
 _STOP_CAUSES = {
-    StopCause.CONTAINER_RESTARTED: "the container of pod {pod} restarted (kubectl logs --previous shows why)",
+    StopCause.CONTAINER_RESTARTED: "the container of pod {pod} restarted (on some releases, a leadership transfer "
+    "causes that: ovnswap explain VERSION)",
     StopCause.NODE_NOT_READY: "its node became NotReady",
     StopCause.POD_DELETED: "pod {pod} was deleted or evicted",
 }
@@ -158,7 +159,7 @@ def _unplanned_stop_lines(stops: Sequence[UnplannedStop]) -> list[str]:
     for first, *later in groups.values():
         cause = _STOP_CAUSES[first.cause].format(pod=clean(first.pod))
         when = f"during step {first.step}" + (f" and {format_count(len(later), 'more time')}" if later else "")
-        lines.append(f"warning: the member on {clean(first.node)} stopped {when}, although no step stopped it: {cause}")
+        lines.append(f"warning: the member on {clean(first.node)} stopped unexpectedly {when}: {cause}")
     return lines
 
 

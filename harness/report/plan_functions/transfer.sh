@@ -6,10 +6,10 @@ send_transfer() {
     >/dev/null 2>&1
 }
 
-# can_transfer_stop_leader: succeed if Kube-OVN's leader checker may take the
-# successor for a second leader, and end the former leader's container. It does
-# so from v1.14.21, except since v1.15.22 and v1.16.3. Also succeed if the
-# release is unknown.
+# can_transfer_stop_leader: succeed if Kube-OVN's leader checker may mistake
+# the successor for a second leader, and restart the former leader's container.
+# It does so in v1.14.21 to v1.15.21, and in v1.16.0 to v1.16.2. Also succeed if
+# the release is unknown.
 can_transfer_stop_leader() (
   image=$(central '{.spec.template.spec.containers[0].image}')
   echo "${image##*:v}" | awk -F'[.]' '{

@@ -19,9 +19,13 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
+from harness.procedures.safety_rules import OTHERS_HEALTHY, SafetyRule
+from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.leadership import request_transfer
+from harness.report._guarded_commands import add_checks
 from harness.report.plan_script import required_functions
 from harness.tape import Edit, Tape
+from harness.util.tagged_text import find_tag
 from tests.support.operations.operators import Operators
 from tests.support.truth.routes import ROUTES, Scenario, measure
 
@@ -124,6 +128,17 @@ def test_transfer_waits_for_checker_that_is_delayed_by_api_server(lab, monkeypat
 def test_route_keeps_quorum_if_every_transfer_stops_former_leader(route, verb, spec):
     damage = measure(route, Scenario(SEEDS[route], old=A, other_leads=False), spec, verb)
     assert (damage.stopped, damage.lost_rows, damage.has_lost_quorum) == ("", 0, False)
+
+
+@pytest.mark.parametrize(("release", "is_checked"), [("v1.16.2", True), ("v1.16.3", False)])
+def test_printed_restart_checks_health_before_transfer_that_can_stop_pod(release, is_checked):
+    versions = replace(TODAY, kubernetes=(1, 20), kube_ovn=release)
+    with closing(SimulatedExecutor(replace(CHART_V1, versions=versions))) as lab:
+        view = lab.view()
+    step = KeepPodForLast(C)
+    commands = add_checks(step, view, step.commands(view))
+    first_transfer = next(index for index, command in enumerate(commands) if "transfer-leadership" in command)
+    assert (find_tag(commands[first_transfer - 1], SafetyRule) is OTHERS_HEALTHY) is is_checked
 
 
 @pytest.mark.usefixtures("every_transfer_races")

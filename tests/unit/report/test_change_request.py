@@ -25,7 +25,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
     for phrase in (
         "Requested by: ____ Approved by: ____ Change: ____",
         "4 servers tolerate 1 failure",
-        "Writes pause for up to ",
+        "Writes pause for about ",
         "kube-ovn-controller restarts at steps ",
         "New pods wait for it",
         "ovs-ovn: 0 restarts with flow handover, 4 without",
