@@ -29,6 +29,7 @@ from fake_raft.server import (
 )
 from fake_raft.state import (
     LEADER,
+    STABLE,
     CloseConnection,
     CommandCompleted,
     DropDatabase,
@@ -104,6 +105,8 @@ class Process:
         """An observer that is called with the sender of each snapshot that this server receives."""
         self.on_transfer: Callable[[], None] | None = None
         """An observer that is called whenever this server asks another server to take over its leadership."""
+        self.get_favorite: Callable[[], str] | None = None
+        """A function that returns the address of the server that timing favors in the next election, or ""."""
         self._transfer_count = 0
         self._started = False
         """Whether the process was ever started. If so, ``_server`` and ``_state`` are set."""
@@ -286,7 +289,12 @@ class Process:
         has_choice = len(s.others) > 1 and s.role is LEADER and self._profile.join_by_commit
         if not has_choice:
             return 0
-        return self._choices.choose("transfer target", len(s.others)) + self._transfer_count
+        position = self._choices.choose("transfer target", len(s.others)) + self._transfer_count
+        favorite, voters = self._find_favorite(), [peer.address for peer in s.others if peer.phase == STABLE]
+        return voters.index(favorite) if favorite in voters else position
+
+    def _find_favorite(self) -> str:
+        return self.get_favorite() if self.get_favorite is not None else ""
 
     def _leave_jitter(self) -> int:
         span = self._state.timer // 10
@@ -503,7 +511,11 @@ class Process:
         s, chosen, stagger = self._state, self._choices.choose(self._jitter, ELECTION_RANGE_MS), self._stagger
         if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > MAX_FAILED_TERMS:
             stagger = zlib.crc32(f"{s.term} {self.name}".encode())
-        return (chosen + stagger) % ELECTION_RANGE_MS
+        jitter, favorite = (chosen + stagger) % ELECTION_RANGE_MS, self._find_favorite()
+        if not favorite:
+            return jitter
+        # The favorite times out first. The others keep their order, in case the favorite cannot win.
+        return 0 if favorite == self.address else (ELECTION_RANGE_MS + jitter) // 2
 
     def _on_applied(self, effect: EntryApplied) -> None:
         for callback in self.on_applied:

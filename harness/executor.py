@@ -395,6 +395,9 @@ class InitialFaults(Protocol):
     def retry_write(self, node: str) -> None:
         """Leave an overwritten insert and its retry in the nb file of ``node``."""
 
+    def choose_leader(self, node: str) -> None:
+        """Make the member ``node`` the leader of both databases, or let a spare win its first nb election."""
+
 
 class LabResources(Protocol):
     """Optional methods of a lab that creates files or processes."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 
 from harness.cluster import Database
@@ -11,18 +13,25 @@ _IS_SETUP = ContextVar("is_setup_transfer", default=False)
 
 
 def transfer_for_setup(lab: Executor, database: Database, node: str) -> Reply:
-    """Transfer the leadership of ``database`` away from ``node``.
+    """Transfer the leadership of ``database`` away from ``node``, as described in :func:`setup_transfers`."""
+    with setup_transfers():
+        return lab.move_leadership(database, node)
 
-    The simulated leader checker never races with this transfer. Its exit would restart the pod, and the lab would not
-    have the requested state.
+
+@contextmanager
+def setup_transfers() -> Iterator[None]:
+    """Mark the leadership transfers in the ``with`` block as part of the setup.
+
+    The simulated leader checker never races with them. Its exit would restart the pod, and the lab would not have the
+    requested state.
     """
     token = _IS_SETUP.set(True)
     try:
-        return lab.move_leadership(database, node)
+        yield
     finally:
         _IS_SETUP.reset(token)
 
 
 def is_setup_transfer() -> bool:
-    """Return whether the current executor call comes from :func:`transfer_for_setup`."""
+    """Return whether the current executor call is inside :func:`setup_transfers`."""
     return _IS_SETUP.get()

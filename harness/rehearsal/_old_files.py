@@ -13,14 +13,16 @@ if TYPE_CHECKING:
     from harness.executors.fake_kubernetes import FakeKubeExecutor
 
 OLD_FILES = "old-files"
+LEADS = "leads"
+"""The initial condition that makes a node the leader. Like ``OLD_FILES``, it leaves the cluster healthy."""
 MIN_MEMBERS = 2
 """The size of the smallest cluster that keeps quorum if an additional member stops."""
 JOIN_TIMEOUT = 300.0
 
 
 def faulty_nodes(spec: ClusterSpec) -> tuple[str, ...]:
-    """Return the nodes whose initial faults degrade the cluster. Old files on a spare node do not."""
-    return tuple(node for fault, node in spec.begin if fault != OLD_FILES)
+    """Return the nodes whose initial faults degrade the cluster. Old files and the choice of a leader do not."""
+    return tuple(node for fault, node in spec.begin if fault not in (OLD_FILES, LEADS))
 
 
 def add_stopped_member(lab: LabExecutor, node: str) -> None:

@@ -23,6 +23,7 @@ from harness.executor import Capability, Reply, Timing
 from harness.executors._setup_transfers import is_setup_transfer
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.sim import database_files, message_trace
+from harness.executors.sim._chosen_leader import choose_leader
 from harness.executors.sim.client import SimulatedClient
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
@@ -323,6 +324,10 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         """Leave an overwritten insert and its retry in the nb file of ``node``. See :func:`run_retried_write`."""
         assert isinstance(self._client, SimulatedClient), "the simulator must use the simulated client"
         run_retried_write(self, self.machines, self._client, node)
+
+    def choose_leader(self, node: str) -> None:
+        """Make the member ``node`` the leader of both databases, or let a spare win its first nb election."""
+        choose_leader(self, self.machines, node)
 
     def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
         message_trace.trace_messages(self.machines.world.network, self.now, listen)

@@ -51,7 +51,8 @@ class SharedSimState:
 
     If ``journal`` is set, it records the servers' disk writes. ``hampered`` holds the names of the machines that have
     an active disk fault. Without a ``size_model``, long operations take no time. ``on_transfer`` is called with the
-    node and the database of each server that transfers leadership.
+    node and the database of each server that transfers leadership. ``next_nb_leader`` is the machine that timing
+    favors in nb's elections, until it has won one.
     """
 
     clock: VirtualClock
@@ -63,6 +64,17 @@ class SharedSimState:
     hampered: dict[str, None] = field(default_factory=dict)
     size_model: SizeModel | None = None
     on_transfer: Callable[[str, Database], None] | None = None
+    next_nb_leader: SimulatedMachine | None = None
+
+    def get_nb_favorite(self) -> str:
+        """Return the Raft address of :attr:`next_nb_leader` if its server has joined nb, or else ""."""
+        server = self.next_nb_leader.server(Database.NB) if self.next_nb_leader is not None else None
+        if server is None or server.disk.joining:
+            return ""
+        if server.is_leader:
+            self.next_nb_leader = None
+            return ""
+        return server.address
 
 
 DISK_FULL_ERROR = "No space left on device"
@@ -188,6 +200,8 @@ class SimulatedMachine(BaseMachine):
         process.journal = world.journal
         if world.on_transfer is not None:
             process.on_transfer = partial(world.on_transfer, self.name, database)
+        if database is Database.NB and world.next_nb_leader is not None:
+            process.get_favorite = world.get_nb_favorite
         head_start_us = 0
         if world.size_model is not None:
             world.size_model.attach(process, database)

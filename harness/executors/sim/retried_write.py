@@ -9,6 +9,7 @@ from __future__ import annotations
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.executor import LabExecutor
+from harness.executors.sim._chosen_leader import transfer_leadership_to
 from harness.executors.sim.client import WRITE_TIMEOUT, SimulatedClient
 from harness.executors.sim.container_runtime import SimulatedRuntime
 
@@ -25,7 +26,7 @@ def run_retried_write(lab: LabExecutor, machines: SimulatedRuntime, client: Simu
     The cluster must be healthy, and must tolerate the loss of ``node``.
     """
     lab.sleep(WRITE_TIMEOUT)  # A timer from the client's previous run would start a second write concurrently.
-    lab.wait(lambda: _transfer_leadership(machines, node), _TIMEOUT, f"{node} to become the nb leader")
+    lab.wait(lambda: transfer_leadership_to(machines, Database.NB, node), _TIMEOUT, f"{node} to become the nb leader")
     lab.inject(Fault(FaultKind.NB_CUT, (node,)))  # The client can still reach the node, but the other servers cannot.
     client.start()
     client.enable_retries()
@@ -44,16 +45,3 @@ def run_retried_write(lab: LabExecutor, machines: SimulatedRuntime, client: Simu
         _TIMEOUT,
         f"{node} to catch up with the new nb leader",
     )
-
-
-def _transfer_leadership(machines: SimulatedRuntime, node: str) -> bool:
-    """Return whether ``node`` is the nb leader. If it is not, ask the leader to transfer leadership to it."""
-    target = machines.require_machine(node).server(Database.NB)
-    if target is None:
-        return False
-    if target.is_leader and target.connected and target.can_serve_reads:
-        return True
-    for _, server in machines.servers(Database.NB):
-        if server.is_leader and server is not target:
-            server.transfer_leadership(target.disk.sid)
-    return False

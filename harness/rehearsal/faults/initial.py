@@ -17,7 +17,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
 from harness.executors._setup_transfers import transfer_for_setup
-from harness.rehearsal._old_files import OLD_FILES, add_stopped_member
+from harness.rehearsal._old_files import LEADS, OLD_FILES, add_stopped_member
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 
 SETTLE_SECONDS = 60.0
@@ -48,6 +48,7 @@ INITIAL_FAULTS = {
     **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
     **{fault.name: fault for fault in _RECOVERY_FAULTS},
     OLD_FILES: NamedFault(OLD_FILES, "the spare node is a former member and still has its database files"),
+    LEADS: NamedFault(LEADS, "the member leads nb and sb, or the spare node wins its first election in nb"),
 }
 """The faults that can be injected before a procedure: all node faults, plus some that only a recovery can fix."""
 
@@ -166,7 +167,18 @@ def _leave_old_files(lab: LabExecutor, node: str) -> None:
     _kick(lab, node)
 
 
+def _choose_leader(lab: LabExecutor, node: str) -> None:
+    option = f"--initial-fault {LEADS}@{node}"
+    choose_leader = find_optional_method(lab, InitialFaults.choose_leader)
+    if choose_leader is None:
+        raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim")
+    if health.all_problems(lab.view()):
+        raise BadInput(f"{option}: the cluster is not healthy", todo="list this fault before the other initial faults")
+    choose_leader(node)
+
+
 _CUSTOM_INJECTORS: dict[str, Callable[..., None]] = {
+    LEADS: _choose_leader,
     OLD_FILES: _leave_old_files,
     "kicked": _kick,
     "node-deleted": lambda lab, node: lab.delete_node(node),

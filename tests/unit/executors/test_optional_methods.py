@@ -48,7 +48,7 @@ def list_refusals(executor, node):
 @pytest.mark.parametrize(
     ("backend", "class_name", "expected"),
     [
-        ("sim", "SimulatedExecutor", LOCAL | {"copies", "retry_write"}),
+        ("sim", "SimulatedExecutor", LOCAL | {"copies", "retry_write", "choose_leader"}),
         ("ovsdb", "OvsdbExecutor", LOCAL | {"where", "leftovers"}),
         ("kube", "KubernetesExecutor", COMMON),
         ("kind", "KindExecutor", COMMON | {"where"}),
