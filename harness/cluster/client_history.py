@@ -76,11 +76,22 @@ class History:
 
     def longest_stall(self, database: Database) -> float:
         """Return the longest time, in seconds on the executor's clock, for which ``database`` acknowledged no write."""
-        return max([b - a for a, b in self.gaps(database)])
+        return max(b - a for a, b in self._list_whole_gaps(database))
 
     def stalls(self, database: Database, longer_than: float) -> tuple[tuple[float, float], ...]:
         """Return the (start, end) of each gap between acknowledgements that exceeds ``longer_than`` seconds."""
-        return tuple((a, b) for a, b in self.gaps(database) if b - a > longer_than)
+        return tuple((a, b) for a, b in self._list_whole_gaps(database) if b - a > longer_than)
+
+    def _list_whole_gaps(self, database: Database) -> list[tuple[float, float]]:
+        """Return :meth:`gaps`, with each one extended to the start that it has without ovn-northd's back-off.
+
+        The back-off can postpone the last write before a stall. That splits the stall, but does not shorten it.
+        """
+        gaps = self.gaps(database)
+        if self.undelayed is None:
+            return gaps
+        starts = {end: start for start, end in self.undelayed.gaps(database) if start < end}
+        return [(min(start, starts.get(end, start)), end) if start < end else (start, end) for start, end in gaps]
 
     def longest_stall_starting_within(self, database: Database, since: float, until: float) -> float:
         """Return the length of the longest write stall that started in the interval [``since``, ``until``).
