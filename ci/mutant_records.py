@@ -6,6 +6,8 @@
 - ``guarded:add with baseline``: the same with ``--against guarded:add``.
 - ``guarded:add step code``: bugs in the code of the steps. They are detected by comparing runs, and not by the gate.
 
+Each record has the digest of the ``plans`` that were mutated, so that a test notices an outdated record.
+
 Each mutant has one of these keys:
 
 - ``lint``: the lint rules that killed it.
@@ -17,6 +19,7 @@ Each mutant has one of these keys:
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -67,13 +70,14 @@ class SubjectRecord:
     """The results of all mutants of one subject.
 
     ``cpu`` is the CPU time of the measurement in seconds, or 0 if it is unknown. ``run_limit`` is the gate's ``--runs``
-    for each mutant, or 0 if the gate was not used.
+    for each mutant, or 0 if the gate was not used. ``plans`` is the result of :func:`digest_plans`.
     """
 
     label: str
     cpu: float
     mutants: Mapping[str, MutantResult]
     run_limit: int = 0
+    plans: str = ""
 
     def count(self, *kinds: str) -> int:
         return sum(result.how in kinds for result in self.mutants.values())
@@ -99,7 +103,9 @@ def read(path: Path) -> dict[str, SubjectRecord]:
         if data["format"] != FORMAT:
             raise ValueError(f"unsupported format {data['format']!r}, expected {FORMAT}")
         return {
-            label: SubjectRecord(label, stored["cpu"], _mutants(stored["mutants"]), stored.get("runLimit", 0))
+            label: SubjectRecord(
+                label, stored["cpu"], _mutants(stored["mutants"]), stored.get("runLimit", 0), stored.get("plans", "")
+            )
             for label, stored in data["subjects"].items()
         }
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
@@ -117,6 +123,12 @@ def _mutants(data: Mapping[str, Mapping[str, Any]]) -> dict[str, MutantResult]:
             how, by, stored.get("runs", 0), stored.get("on", ""), (*stored.get("faults", ()),), stored.get("seed")
         )
     return results
+
+
+def digest_plans(clusters: Sequence[MutantCluster]) -> str:
+    """Return a digest of a procedure's plans for the clusters on which its mutants are created."""
+    digests = " ".join(cluster.plan.digest for cluster in clusters)
+    return hashlib.sha256(digests.encode()).hexdigest()[:16]
 
 
 def record_from_score(score: MutationScore, cpu: float) -> SubjectRecord:
@@ -137,7 +149,7 @@ def serialize_records(records: Mapping[str, SubjectRecord]) -> str:
     subjects = {}
     for label, record in sorted(records.items()):
         mutants = {name: _data(result) for name, result in sorted(record.mutants.items())}
-        subjects[label] = {"cpu": record.cpu, "runLimit": record.run_limit, "mutants": mutants}
+        subjects[label] = {"cpu": record.cpu, "runLimit": record.run_limit, "plans": record.plans, "mutants": mutants}
     return json.dumps({"format": FORMAT, "subjects": subjects}, indent=1) + "\n"
 
 

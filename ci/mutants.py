@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import resource
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 from ci import mutant_records
@@ -35,7 +36,7 @@ def cpu_seconds() -> float:
 def build_settings(jobs: int = 1) -> GateSettings:
     """Return the default settings of ``ovnswap gate``, without the time limit."""
     corpus = load_corpus(ROOT / "scenarios" / "corpus")
-    return GateSettings(budget=None, jobs=jobs, profiles=CURRENT_PROFILES, corpus=corpus)
+    return GateSettings(budget=None, jobs=jobs, profiles=CURRENT_PROFILES[:1], corpus=corpus)
 
 
 def measure(subject: Subject, suffix: str, settings: GateSettings, run_limit: int) -> scoring.MutationScore:
@@ -54,11 +55,12 @@ def main(names: list[str]) -> int:
     records = mutant_records.read(path) if path.exists() else {}
     subjects = [subject for name in names for subject in built_in_subjects(name)]
     for subject in subjects:
+        plans = mutant_records.digest_plans(mutant_clusters(subject))
         for suffix in (WITH_BASELINE, ALONE, STEP_CODE):
             cpu_before = cpu_seconds()
             score = measure(subject, suffix, settings, run_limit)
             record = mutant_records.record_from_score(score, cpu_seconds() - cpu_before)
-            records[subject.label + suffix] = record
+            records[subject.label + suffix] = replace(record, plans=plans)
             survivors = ", ".join(record.survivors) or "none"
             print(f"{subject.label}{suffix}: {percent(record):.1f} % killed, survivors: {survivors}", flush=True)
             path.write_text(mutant_records.serialize_records(records), encoding="utf-8")

@@ -101,6 +101,13 @@ def test_every_recorded_equivalence_has_enough_confirmation_runs() -> None:
     assert min(runs) >= mutant_runs.CONFIRMATION_RUNS
 
 
+@pytest.mark.core
+@pytest.mark.parametrize("label", GUARDED)
+def test_records_were_measured_on_current_plans(label: str) -> None:
+    recorded = {RECORDS[label + suffix].plans for suffix in (ALONE, WITH_BASELINE, STEP_CODE)}
+    assert recorded == {mutant_records.digest_plans(clusters_for(label))}, "the plans have changed -> run make mutants"
+
+
 @pytest.mark.parametrize("label", GUARDED)
 def test_records_cover_every_mutation(label: str) -> None:
     default_cluster = clusters_for(label)[0]
