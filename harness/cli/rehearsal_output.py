@@ -83,6 +83,7 @@ class RehearseOptions(OptionGroup):
     dask: str | None
     pairs: str | None
     schedules: int
+    max_stall: float | None = None
 
     @property
     def is_one_run(self) -> bool:

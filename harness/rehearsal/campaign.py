@@ -95,6 +95,7 @@ class ReplayArguments:
         arguments: The arguments of the rehearsed program.
         command_line: The complete command line.
         stubs: The values of ``--stub``.
+        members: The stated size of a cluster whose node names come from the file, or 0.
     """
 
     subject: str
@@ -106,6 +107,7 @@ class ReplayArguments:
     arguments: tuple[str, ...] = ()
     command_line: str = ""
     stubs: tuple[str, ...] = ()
+    members: int = 0
 
 
 @dataclass(frozen=True, slots=True)

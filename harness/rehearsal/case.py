@@ -98,6 +98,7 @@ class Case:
         core: Whether to use partial healing. Faults then last until the end of the run, when a random subset of the
             affected nodes is healed and the others stay broken (:mod:`harness.rehearsal.faults.partial_heal`).
         export: The exported script or runbook whose text is executed instead of the steps of ``wanted``.
+        max_stall: The longest write stall that the user accepts without a fault, in seconds, or None for the default.
     """
 
     wanted: PlanRequest
@@ -112,6 +113,7 @@ class Case:
     turns: tuple[Turn, ...] = ()
     core: bool = False
     export: Export | None = field(default=None, repr=False)
+    max_stall: float | None = field(default=None, repr=False)
 
     @property
     def source(self) -> ScheduleSource:

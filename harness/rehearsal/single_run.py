@@ -31,6 +31,7 @@ from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal._old_files import faulty_nodes
+from harness.rehearsal._stall_limit import select_limited_history
 from harness.rehearsal._waiver import StallWaiver
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
@@ -150,7 +151,7 @@ class RunSummary:
 
     @property
     def stall_without_backoff(self) -> float:
-        """The longest write stall, without :attr:`northd_backoff`. The gate's limit applies to this value."""
+        """The longest write stall, without :attr:`northd_backoff`. The default limit applies to this value."""
         return max(self.stalls) - self.northd_backoff
 
     @property
@@ -512,7 +513,11 @@ class RehearsalRun:
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
         undelayed = self._history.without_backoff()
         stall = max(undelayed.longest_stall(database) for database in Database)
-        is_over_limit = self._waiver.measure_unwaived_stall(undelayed) > MAX_STALL_SECONDS
+        limited = select_limited_history(self._history, self._case.max_stall)
+        if self._case.max_stall is None:
+            is_over_limit = self._waiver.measure_unwaived_stall(limited) > MAX_STALL_SECONDS
+        else:
+            is_over_limit = max(nb, sb) > self._case.max_stall
         has_long_stall = verdict is Verdict.DONE and not self._case.hits and is_over_limit
         return RunSummary(
             case=self._case,
@@ -534,7 +539,7 @@ class RehearsalRun:
             ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
             explanation=self._explain(reasons) if needs_explanation else None,
-            stall_explanation=self._create_explainer().explain_stall(undelayed) if has_long_stall else None,
+            stall_explanation=self._create_explainer().explain_stall(limited) if has_long_stall else None,
             northd_backoff=max(nb, sb) - stall,
             unobserved=self._timeline.seconds_unobserved,
             skipped_steps=self._skipped_steps,

@@ -13,7 +13,7 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
 WIDTH = 100
-MAX_REMARK_LINES = 4
+MAX_REMARK_LINES = 5
 """The number of lines between the verdict and the next command of a pass."""
 
 

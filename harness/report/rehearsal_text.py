@@ -92,6 +92,8 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--from", name]
     if replay_arguments.cluster_files:
         line += ["--node-ips", replay_arguments.node_ips] if replay_arguments.node_ips else []
+    elif replay_arguments.members:
+        line += ["--members", str(replay_arguments.members)]
     elif not replay_arguments.uses_original_cluster:
         line += (
             ["--members", str(spec.members)]
@@ -105,6 +107,7 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
         line += [option, release]
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
+    line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.hits else []
     line += ["--other-leader"] if case.moved else []
     if backend != "sim":
         line += ["--backend", backend]

@@ -28,6 +28,7 @@ ExemptionCheck = Callable[[str, RunSummary], str]
 
 PAIR_NEEDS_REPAIR = "a run with two faults is allowed to need manual repair"
 PAIR_LOSES_QUORUM = "the same two faults also leave an idle cluster without quorum"
+CANNOT_RESUME = "the script stopped with quorum and all rows after a member failed, but it cannot resume"
 _WAITING_PLAN = replace(READ_ONLY_PLAN, steps=(*READ_ONLY_PLAN.steps, Sleep(single_run.RETRY_DELAY)))
 """The plan of a control run with two faults. It waits, so that a crashed server is not mistaken for a lost one."""
 

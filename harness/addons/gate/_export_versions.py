@@ -13,17 +13,15 @@ _FIRST_WITH_DELETION_COST = (1, 22)
 
 
 def select_export_profiles(subject: Subject, profiles: Sequence[Versions]) -> tuple[Versions, ...]:
-    """Return the ``profiles`` whose Kubernetes release orders pod deletions as the runbook ``subject`` expects.
+    """Return ``profiles`` with Kubernetes releases that order pod deletions as the runbook ``subject`` expects.
 
-    A script queries the release when it runs, but a runbook has the commands for the release of its cluster. If no
-    profile matches, the user has chosen the release, so return all of them. Otherwise, a Kube-OVN release without a
-    matching profile is combined with the Kubernetes release of the first match.
+    A script queries the release when it runs, but a runbook has the commands for the release of its cluster. Each other
+    profile therefore gets the Kubernetes release of the first match. If no profile matches, the user has chosen the
+    release, so the profiles are returned unchanged.
     """
     sets_cost = relies_on_deletion_cost(subject.data) if subject.runs_export else None
     matching = [profile for profile in profiles if (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost]
     if not matching:
         return tuple(profiles)
-    for profile in profiles:
-        if all(profile.kube_ovn != match.kube_ovn for match in matching):
-            matching.append(replace(profile, kubernetes=matching[0].kubernetes))
-    return tuple(matching)
+    kubernetes = matching[0].kubernetes
+    return tuple(profile if profile in matching else replace(profile, kubernetes=kubernetes) for profile in profiles)

@@ -7,14 +7,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from harness.addons.cmdline._version_changes import find_requested_releases
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import encode_placeholders
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, unrecognized_line_findings, untried_line_findings
 from harness.addons.runbooks.reader import Runbook
-from harness.cluster import Versions
 from harness.errors import ExitCode
 from harness.procedures.steps import AwaitNotReady
 
@@ -103,12 +101,3 @@ def drop_harmless_lines(document: Runbook, run: ScriptRun) -> Runbook:
     kept = step_lines | query_lines
     unclear = tuple(line for line in document.unclear if line.fails or line.is_mention or line.line in kept)
     return replace(document, unclear=unclear)
-
-
-def select_starting_releases(profiles: Sequence[Versions], text: str) -> tuple[Versions, ...]:
-    """Reorder ``profiles`` so that the first lab does not already run a release that the file ``text`` installs.
-
-    On such a lab, an upgrade changes nothing, so a short test would pass it.
-    """
-    requested = find_requested_releases(text)
-    return tuple(sorted(profiles, key=lambda profile: profile.kube_ovn in requested))

@@ -41,8 +41,10 @@ class _Queue:
 class CaseSchedule:
     """The order of the cases in ``stages``.
 
-    Each Kube-OVN release first gets one fault-free case. These count as one case, so that a small limit on the runs
-    leaves room for faults. They are followed by the opening faults, and then by each stage until it has used its share.
+    Each Kube-OVN release and each known hazard first gets one fault-free case. These count as one case, so that a small
+    limit on the runs leaves room for faults. They are followed by the opening faults, and then by each stage until it
+    has used its share.
+
     Unused budget carries over to the next stage. If ``min_coverage`` is set, the first round of single faults follows
     the fault-free stage, and may use the whole budget. The shares apply to what remains.
 
@@ -176,14 +178,17 @@ def _subtract(cases: Iterable[StageCase], removed: Iterable[StageCase]) -> list[
 
 
 def _select(stage: GateStage, selection: CaseSelection) -> Iterator[StageCase]:
-    """Yield the selected cases of ``stage``. Every shard starts with the first fault-free case of each release."""
+    """Yield the selected cases of ``stage``. Every shard starts with a fault-free case of each release and hazard."""
     cases: Iterator[StageCase] = (case for case in stage.cases() if selection.has_fault_types(case.case.hits))
     if stage.name == "calm":
         fault_free = list(cases)
-        by_release: dict[str, StageCase] = {}
+        first_cases: dict[str, StageCase] = {}
         for case in fault_free:
-            by_release.setdefault(case.variant.versions.kube_ovn, case)
-        yield from (replace(case, is_opening=True) for case in by_release.values())
-        cases = iter(_subtract(fault_free, by_release.values()))
+            first_cases.setdefault(case.variant.versions.kube_ovn, case)
+            if case.variant.hazard:
+                first_cases.setdefault(case.variant.hazard, case)
+        opening = list({id(case): case for case in first_cases.values()}.values())
+        yield from (replace(case, is_opening=True) for case in opening)
+        cases = iter(_subtract(fault_free, opening))
     # The generators of single faults apply the shard themselves, because they also count its combinations.
     yield from cases if stage.name == "faults" else selection.shard.select(cases)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness.addons.gate import script_campaign
 from harness.addons.gate._baseline_error import UnusableBaseline
+from harness.addons.gate._program_lab import infer_program_lab
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
@@ -54,12 +55,8 @@ class ProgramBaseline:
 
     def __init__(self, baseline: Subject, case: Case, should_stop: Callable[[], bool]) -> None:
         self._script = Script(Path(baseline.file), baseline.arguments, baseline.data)
-        verb = baseline.verb * baseline.shares_file
         try:
-            inferred = script_campaign.build_script_case(
-                self._script.path, baseline.base, None, baseline.arguments, verb
-            )
-            self._spec = inferred.spec
+            self._spec = infer_program_lab(baseline)
             self._first_case = case
             self._first = self._script.run(self._translate(case), should_stop)
             if not should_stop():

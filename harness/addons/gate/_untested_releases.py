@@ -1,13 +1,24 @@
-"""Describe the supported Kube-OVN releases on which the gate did not run a procedure."""
+"""Describe the releases on which the gate ran a procedure, and the supported ones on which it did not."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from harness.cluster import Versions
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, OLDEST_KUBE_OVN, parse_release
 
 _FIRST_ROLLING_UPDATE = "v1.12.1"
 """The first release in which the ovs-ovn DaemonSet has the RollingUpdate strategy instead of OnDelete."""
+
+
+def describe_versions(versions: Versions) -> str:
+    kubernetes = ".".join(map(str, versions.kubernetes))
+    return f"Kubernetes {kubernetes}, Kube-OVN {versions.kube_ovn}, OVS {versions.ovs}"
+
+
+def name_versions(versions: Versions) -> str:
+    """Return a short form of :func:`describe_versions`, such as ``v1.15.9/k8s 1.20``."""
+    return f"{versions.kube_ovn}/k8s {'.'.join(map(str, versions.kubernetes))}"
 
 
 def find_untested_branches(tested: Iterable[str]) -> list[str]:

@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
+from harness.addons.gate._untested_releases import describe_versions
 from harness.cluster import DATABASES, ClusterView, Versions
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
-from harness.rehearsal._old_files import OLD_FILES
+from harness.rehearsal._old_files import LEADS, OLD_FILES
 from harness.util.phrases import count_noun
 
 VERSION_PROFILES: tuple[Versions, ...] = (
@@ -40,10 +41,10 @@ CURRENT_PROFILES = (
     replace(EXAMPLE_VERSIONS, ovs=ovs_patch_release(EXAMPLE_VERSIONS.kube_ovn)),
     *VERSION_PROFILES[2:],
 )
-"""The default versions of ``ovnswap gate``. Each Kube-OVN release is paired with the OVS that it ships.
+"""The default versions of ``ovnswap gate``. The first decides the verdict, and the others can only add warnings.
 
-They cover the same differences in Kubernetes and Kube-OVN as :data:`VERSION_PROFILES`, but every OVS has pre-vote
-support. Saved and exported plans still use :data:`VERSION_PROFILES`, because they may depend on its first entry.
+Each Kube-OVN release is paired with the OVS that it ships. They cover the same differences in Kubernetes and Kube-OVN
+as :data:`VERSION_PROFILES`, but every OVS has pre-vote support.
 """
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
@@ -71,6 +72,8 @@ class ClusterVariant:
         known_failure: The name of the known failure that this cluster reproduces, if any.
         base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
         node_with_old_files: A spare node that is a former member and still has its database files, or "".
+        chosen_leader: A member that leads both databases at the start, or "".
+        next_nb_leader: A spare node that wins its first election in nb, or "".
     """
 
     members: int
@@ -80,10 +83,14 @@ class ClusterVariant:
     known_failure: str = ""
     base: ClusterSpec = field(default=DEFAULT_SPEC, repr=False)
     node_with_old_files: str = ""
+    chosen_leader: str = ""
+    next_nb_leader: str = ""
 
     @property
     def spec(self) -> ClusterSpec:
         spec = replace(self.base, versions=self.versions)
+        leaders = [(LEADS, node) for node in (self.chosen_leader, self.next_nb_leader) if node]
+        spec = replace(spec, begin=(*leaders, *spec.begin))
         if self.node_with_old_files:
             spec = replace(spec, begin=((OLD_FILES, self.node_with_old_files), *spec.begin))
         return spec if spec.nodes else replace(spec, members=self.members, spares=SPARE_NODE_COUNT)
@@ -97,21 +104,32 @@ class ClusterVariant:
             if self.has_moved_leader and self.target_role not in (LEADER, FIRST)
             else "",
             self.node_with_old_files and "the new node has old database files",
+            self.chosen_leader and f"{self.chosen_leader} is the leader",
+            self.next_nb_leader and "the new node wins its first election in nb",
             self.known_failure and f"scenario {self.known_failure}",
         ]
         return f"a {self.members}-member cluster ({'; '.join(filter(None, [*details, self._version_summary]))})"
 
     @property
     def _version_summary(self) -> str:
-        kubernetes = ".".join(map(str, self.versions.kubernetes))
-        return f"Kubernetes {kubernetes}, Kube-OVN {self.versions.kube_ovn}, OVS {self.versions.ovs}"
+        return describe_versions(self.versions)
+
+    @property
+    def hazard(self) -> str:
+        """A key for the known hazard that this cluster has, or "" if it has none."""
+        if self.node_with_old_files:
+            return "old files"
+        if self.chosen_leader or self.next_nb_leader:
+            return f"leaders {self.chosen_leader}, {self.next_nb_leader}"
+        return "old node leads" if self.target_role in (LEADER, FIRST_LEADS) else ""
 
     def __str__(self) -> str:
         """Return the key that identifies this cluster in JSON reports. Its wording must not change."""
         led = ", another leads" if self.has_moved_leader and self.target_role == NEW else ""
         like = f", as in {self.known_failure}" if self.known_failure else ""
-        files = ", old files" if self.node_with_old_files else ""
-        return f"{count_noun(self.members, 'member')}, {self.target_role}{led}{files}{like}; {self._version_summary}"
+        state = ", old files" if self.node_with_old_files else ""
+        state += "".join(f", {node} leads" for node in (self.chosen_leader, self.next_nb_leader) if node)
+        return f"{count_noun(self.members, 'member')}, {self.target_role}{led}{state}{like}; {self._version_summary}"
 
 
 def cluster_variants(

@@ -121,6 +121,7 @@ def generate_corpus_cases(
         if spec.versions not in select_export_profiles(subject, (spec.versions, *profiles)):
             spec = replace(spec, versions=replace(spec.versions, kubernetes=profiles[0].kubernetes))
         blank = replace(case, wanted=PlanRequest(ProcedureName.GUARDED, scenario.verb, ""), spec=spec, hits=())
+        blank = replace(blank, max_stall=subject.max_stall)
         try:
             with closing(open_lab(blank)) as lab:
                 view = lab.view()

@@ -20,7 +20,7 @@ from harness.addons.gate._baseline import (
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
 from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._predictions import downgrade_predictions
+from harness.addons.gate._other_releases import OtherReleaseRun
 from harness.addons.gate._schedule import CaseSchedule
 from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate._step_locations import add_step_locations, describe_for_python
@@ -79,7 +79,10 @@ class GateSettings:
     Attributes:
         budget: The time limit for all stages in seconds, or None for no limit.
         is_budget_strict: If false, a slow program gets a run on each release and in each stage despite the budget.
-        runs: The limit on the number of runs. The first runs of all releases count as one.
+        runs: The limit on the number of runs. The first runs of all releases and hazards count as one.
+        profiles: The releases that decide the verdict.
+        other_profiles: The releases that get one fault-free run, whose failure is only a warning.
+        strict: Whether lint findings, and a script that cannot resume after a fault, fail the gate.
         corpus: The known failures whose scenarios are tested.
         max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
         should_stop: A callback that returns true when the gate should stop.
@@ -104,6 +107,7 @@ class GateSettings:
     pool: Executor | None = None
     on_first_failure: Callable[[int, RunSummary], None] = _ignore_failure
     is_budget_strict: bool = True
+    other_profiles: tuple[Versions, ...] = ()
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
@@ -138,7 +142,10 @@ def _gate_plan(
     subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
 ) -> GateResult:
     started_at = settings.clock()
-    settings = replace(settings, profiles=select_export_profiles(subject, settings.profiles))
+    profiles = select_export_profiles(subject, (*settings.profiles, *settings.other_profiles))
+    deciding = tuple(dict.fromkeys(profiles[: len(settings.profiles)]))
+    others = tuple(dict.fromkeys(profile for profile in profiles if profile not in deciding))
+    settings = replace(settings, profiles=deciding, other_profiles=others)
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
     changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
@@ -148,7 +155,11 @@ def _gate_plan(
     runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb))
     if subject.verb != PlanVerb.RECOVER:
         should_stop, pool = partial(settings.is_expired, started_at), settings.pool
-        runs.run_cases(partial(worker_pool.run, jobs=settings.jobs, should_stop=should_stop, executor=pool))
+        on_others = [replace(applicable[0], versions=versions) for versions in others]
+        other_cases = [subject.case(variant) for variant in all_stages.partition_clusters(subject, on_others)[0]]
+        runs.run_cases(
+            partial(worker_pool.run, jobs=settings.jobs, should_stop=should_stop, executor=pool), other_cases
+        )
         runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
     if baseline is not None:
@@ -168,13 +179,11 @@ def _gate_plan(
     )
     names, difference = _runbook_names(subject, applicable[0]), merge_step_changes(changes.values())
     own, compared = subject.findings(applicable[0]), list(difference.findings)
-    if runs.is_healthy_without_faults:
-        own = list(downgrade_predictions(own))
     if subject.function is not None:
         steps = subject.plan(applicable[0])[0].steps
         own = [describe_for_python(finding, steps) for finding in own]
         compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
-    findings = dict.fromkeys([*own, *compared])
+    findings = dict.fromkeys([*result.rate_findings(own), *compared])
     return replace(
         result,
         findings=tuple(map(names.rename_in_finding, findings)),
@@ -264,6 +273,7 @@ class StageRunner:
         self._runs: list[StageRun] = []
         self._exemptions: dict[tuple[str, Case], str] = {}
         """The reason for each exempt run, by its stage and case."""
+        self._other_releases: tuple[OtherReleaseRun, ...] = ()
         self._unrepeatable_count = 0
         self._stop_reason = ""
 
@@ -276,19 +286,15 @@ class StageRunner:
         """The runs that are not exempt."""
         return [run for run in self._runs if not self._get_exemption(run)]
 
-    @property
-    def is_healthy_without_faults(self) -> bool:
-        """Whether there were fault-free runs, and none of them failed or stalled writes for too long."""
-        runs = [(variant, summary) for _, variant, summary in self._runs if not summary.case.hits]
-        has_failure = any(is_failed_run(summary, variant) for variant, summary in runs)
-        return bool(runs) and not has_failure and find_long_stall(self._runs) is None
-
-    def run_cases(self, run: Callable[[Iterator[Case]], Iterable[RunSummary]]) -> None:
+    def run_cases(
+        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case] = ()
+    ) -> None:
         """Execute all test cases with the function ``run``, and collect the results.
 
         ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
         A run that fails without a fault decides the verdict, so no further results are collected after it. Only
-        the first phase always finishes, because it shows which releases are affected.
+        the first phase always finishes, because it shows which releases and hazards are affected. If it passes, the
+        cases ``other_releases`` follow, which cannot fail the gate.
         """
         for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
             summaries = iter(run(map(self._submit, phase)))
@@ -302,6 +308,8 @@ class StageRunner:
                 return
             if self._lost:
                 break
+            if index == 0 and other_releases:
+                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
         if not all(self._is_complete(stage) for stage in self._stages):
             self._stop_reason = self._describe_limit()
 
@@ -341,7 +349,7 @@ class StageRunner:
         if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
             return f"the time budget of {budget:g} s ran out"
         if runs is not None and len(self._runs) > runs:
-            return f"--runs {runs} was reached, but each stage and release gets at least one run"
+            return f"--runs {runs} was reached, but each stage, release and hazard gets at least one run"
         return f"--runs {runs} was reached"
 
     def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
@@ -405,6 +413,7 @@ class StageRunner:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
         runs, counted = self._runs, self.counted_runs
         handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
+        tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
         return GateResult(
@@ -413,7 +422,9 @@ class StageRunner:
             findings=(),
             variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
             tested_variant_count=len({shape for _, shape, _ in runs}),
-            tested_releases=tuple(dict.fromkeys(shape.versions.kube_ovn for _, shape, _ in runs)),
+            tested_releases=tuple(dict.fromkeys(versions.kube_ovn for versions in tested)),
+            tested_variants=tuple(dict.fromkeys(shape for _, shape, _ in runs if not shape.known_failure)),
+            other_releases=self._other_releases,
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
             failures=tuple(group_failures(counted)),

@@ -2,28 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from harness.addons.gate._exemptions import CANNOT_RESUME
 from harness.addons.gate._exposure import ClusterExposure
+from harness.addons.gate._lint_levels import demote_guesses
 from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
+from harness.addons.gate._other_releases import OtherReleaseRun
 from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
+from harness.addons.runbooks.lint import LintFinding
 from harness.cluster._explanation import Explanation
 from harness.cluster._switch_restarts import SwitchRestarts, find_worst_restarts
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal._skipped_handovers import SkippedHandovers
+from harness.rehearsal._stall_limit import select_stall_limit
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import describe_failure, failure_key
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 
@@ -63,11 +65,6 @@ class FailureMode:
     """The reason why the runs of this group are exempt, or "" if they count against the procedure."""
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
-    release: str = ""
-    """The only Kube-OVN release on which the failure was seen, or "". Other releases may be affected too.
-
-    It is set only for a release whose leader checker can delete a database, and only if all failed runs used it.
-    """
     file: str = ""
     """The file that ``line`` refers to, such as a called script or a Python module, or "" for the runbook itself."""
     simulated_recording: Recording | None = None
@@ -84,8 +81,6 @@ class FailureMode:
     """
     ovs_bug: str = ""
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
-    affected_releases: tuple[str, ...] = ()
-    """The Kube-OVN releases of the failed runs, if ``release`` is set or if no run passed on them."""
 
     @property
     def is_confirmed(self) -> bool:
@@ -207,6 +202,10 @@ class GateResult:
     """The suggestion to stub the programs that the lab could not run, if any."""
     command_step_count: int = 0
     """The number of ``RunCommand`` steps in the plan. A lab does not execute their programs."""
+    tested_variants: tuple[ClusterVariant, ...] = ()
+    """The clusters that had a run, except those that reproduce a known failure."""
+    other_releases: tuple[OtherReleaseRun, ...] = ()
+    """The fault-free runs on the releases that do not decide the verdict."""
 
     @property
     def is_sample(self) -> bool:
@@ -240,10 +239,14 @@ class GateResult:
     def errors(self) -> tuple[LintFinding, ...]:
         return select_errors(self.findings, strict=self.strict)
 
+    def rate_findings(self, findings: Iterable[LintFinding]) -> tuple[LintFinding, ...]:
+        """Return ``findings`` at the levels that they have in this result. If the file ran, its runs decide."""
+        return demote_guesses(findings) if self.runs and not self.strict else tuple(findings)
+
     @property
-    def root_cause_findings(self) -> tuple[LintFinding, ...]:
-        """The lint errors that make a run fail without any fault. Reports list them before their symptoms."""
-        return tuple(finding for finding in self.errors if finding.rule in ROOT_CAUSE_RULES)
+    def unresumable_failures(self) -> tuple[FailureMode, ...]:
+        """The exempt runs in which a script stopped safely after a fault, but left its change incomplete."""
+        return tuple(failure for failure in self.tolerated_failures if failure.exemption_reason == CANNOT_RESUME)
 
     @property
     def runs(self) -> int:
@@ -306,7 +309,9 @@ class GateResult:
             return f"no run with a fault was completed{advice}"
         if not any(effective.get(name) for name in FAULT_STAGES):
             return f"no injected fault had any effect{advice}"
-        if self.exempt_runs >= sum(count for name, count in effective.items() if name not in FAULT_FREE_STAGES):
+        # A run in which a script stopped safely has still tested the safety properties.
+        untested = self.exempt_runs - sum(failure.count for failure in self.unresumable_failures)
+        if untested >= sum(count for name, count in effective.items() if name not in FAULT_FREE_STAGES):
             return f"every run with a fault is exempt{advice}"
         if self.baseline_name and not self.compared_runs:
             return f"the baseline ran none of the same cases{advice}"
@@ -351,25 +356,14 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
     for stage, shape, summary in runs:
         if is_failed_run(summary, shape):
             grouped.setdefault(failure_key(summary), []).append((stage, shape, summary))
-    passed_releases = {shape.versions.kube_ovn for _, shape, summary in runs if not is_failed_run(summary, shape)}
     failures = []
     for group in grouped.values():
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
-        shapes, release = {variant for _, variant, _ in group}, shape.versions.kube_ovn
-        releases = tuple(sorted({variant.versions.kube_ovn for variant in shapes}))
-        is_release_specific = release in INTEGRITY_CHECK_RELEASES and len(releases) == 1
+        shapes = {variant for _, variant, _ in group}
         failures.append(
             FailureMode(
-                shortest.verdict,
-                describe_failure(shortest),
-                len(group),
-                stage_names,
-                len(shapes),
-                shape,
-                shortest,
-                release=release * is_release_specific,
-                affected_releases=releases if is_release_specific or passed_releases.isdisjoint(releases) else (),
+                shortest.verdict, describe_failure(shortest), len(group), stage_names, len(shapes), shape, shortest
             )
         )
     return sorted(
@@ -386,20 +380,24 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
 def find_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterVariant, RunSummary] | None:
     """Return the fault-free run with the longest write stall and its cluster, or None if it is within the limit."""
     stalled = [(shape, summary) for _, shape, summary in runs if has_unaccepted_stall(summary)]
-    return max(stalled, key=lambda pair: pair[1].stall_without_backoff, default=None)
+    return max(stalled, key=lambda pair: _measure_limited_stall(pair[1]), default=None)
+
+
+def _measure_limited_stall(summary: RunSummary) -> float:
+    return summary.stall_without_backoff if summary.case.max_stall is None else max(summary.stalls)
 
 
 def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
     """Describe the longest write stall of the fault-free runs, or return "" if it is within the limit."""
     if (longest := find_long_stall(runs)) is None:
         return ""
-    shape, seconds = longest[0], longest[1].stall_without_backoff
+    shape, seconds = longest[0], _measure_limited_stall(longest[1])
     whole = max(longest[1].stalls)
     backoff = f", and for {whole:.0f} s including ovn-northd's back-off" if round(whole) > round(seconds) else ""
     delays = " with random delays" if longest[1].case.source != ScheduleSource() else ""
     return (
         f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
-        f"{MAX_STALL_SECONDS:.0f} s){backoff} on {shape.description}"
+        f"{select_stall_limit(longest[1].case.max_stall):g} s){backoff} on {shape.description}"
     )
 
 
@@ -416,7 +414,7 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
     for shape, summary in fault_free:
         key = str(shape)
         stall[key] = max(stall.get(key, 0.0), *summary.stalls)
-        limited_stall[key] = max(limited_stall.get(key, 0.0), summary.stall_without_backoff)
+        limited_stall[key] = max(limited_stall.get(key, 0.0), _measure_limited_stall(summary))
         at_zero[key] = max(at_zero.get(key, 0.0), summary.at_zero)
         without_quorum[key] = max(without_quorum.get(key, 0.0), summary.without)
         restarts[key] = find_worst_restarts((restarts.get(key), summary.switch_restarts))

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from itertools import product
 from math import inf
 from pathlib import Path
@@ -152,11 +153,12 @@ class Script:
             text, spec = self.home.retarget(data.decode(), spec, node)
             data = text.encode()
         with use_stubs(self.stubs):
-            return run_script(
+            run = run_script(
                 *(self.path, spec, case.hits, case.seed, stopped),
                 arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
                 pace=case.pace or READING_SECONDS,
             )  # fmt: skip
+        return replace(run, max_stall=case.max_stall)
 
     def make_rerun_callback(self, case: Case, stopped: Callable[[], bool] = never) -> RerunCallback:
         """Return a callback that reruns ``case`` without its faults."""
@@ -360,14 +362,23 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
 
 
 def build_script_case(
-    path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "", notify: Notify = discard
+    path: Path,
+    spec: ClusterSpec,
+    seed: int | None,
+    arguments: Sequence[str],
+    verb: str = "",
+    notify: Notify = discard,
+    *,
+    is_size_stated: bool = False,
 ) -> Case:
     """Return a test case on the cluster that the script was written for, or on ``spec`` if that cannot be inferred.
 
     A script may compute node names at run time, so it is also run to discover them. If it uses a node that the lab
-    lacks, it is rerun on a lab with that node. ``verb`` selects one procedure of a runbook.
+    lacks, it is rerun on a lab with that node. ``verb`` selects one procedure of a runbook. See
+    :func:`infer_program_cluster` for ``is_size_stated``.
     """
-    inferred, node_commands = infer_program_cluster(path, spec, arguments, verb=verb), list[str]()
+    infer = partial(infer_program_cluster, path, spec, arguments, is_size_stated=is_size_stated)
+    inferred, node_commands = infer(verb=verb), list[str]()
     for _ in range(6 if not spec.nodes and may_hide_node_names(path, inferred) else 0):
         result = run_script(path, inferred, arguments=arguments, last=99)
         commands = [text for request in (*result.calls, *result.changes) for text in (request.typed, request.what)]
@@ -377,10 +388,7 @@ def build_script_case(
             for text in commands
             if {*find_named_nodes([text])} & {*missing_nodes, *find_named_nodes(node_commands)}
         ]
-        before, inferred = (
-            inferred,
-            infer_program_cluster(path, spec, arguments, node_commands) if missing_nodes else inferred,
-        )
+        before, inferred = inferred, infer(node_commands) if missing_nodes else inferred
         if inferred == before:
             break
     if inferred is not spec:

@@ -22,8 +22,9 @@ from harness.addons.gate._baseline import (
 )
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._fault_order import describe_script_sites, order_faults
+from harness.addons.gate._hazards import list_observed_hazards
 from harness.addons.gate._not_simulated import drop_executed_lines
-from harness.addons.gate._predictions import downgrade_predictions
+from harness.addons.gate._program_lab import infer_program_lab
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
 from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
@@ -31,7 +32,7 @@ from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, m
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
-from harness.addons.gate.cluster_matrix import ClusterVariant, old_files_variants
+from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.engine import (
     GateProgressCallback,
     GateSettings,
@@ -50,11 +51,11 @@ from harness.addons.gate.script_campaign import (
     lint_script_run,
 )
 from harness.addons.gate.stages import (
-    OLD_FILES_INDEX,
     SEEDS_PER_CLUSTER,
     GateStage,
     StageCase,
     build_stages,
+    partition_clusters,
     select_applicable_clusters,
 )
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
@@ -63,8 +64,8 @@ from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
 from harness.addons.runbooks.execution_method import format_execution_method
-from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.player import READING_SECONDS
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -75,7 +76,7 @@ from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 
 BASELINE_CLUSTERS = 5
-"""The minimum number of clusters on which a program runs without faults. All but the first use random delays."""
+"""The minimum number of a program's fault-free runs without a known hazard. All but the first use random delays."""
 
 
 def gate_program(
@@ -90,24 +91,24 @@ def gate_program(
     ``baseline`` is a program to compare with. Raise :class:`BadInput` if either one cannot run here or changes nothing.
     """
     script = Script(Path(subject.file), subject.arguments, subject.data)
-    verb = subject.verb * subject.shares_file
-    inferred = as_is.build_script_case(script.path, subject.base, None, subject.arguments, verb, notify).spec
+    inferred = infer_program_lab(subject, notify)
     fault_free: list[StageCase] = []
     for row, versions in enumerate(islice(cycle(settings.profiles), max(BASELINE_CLUSTERS, len(settings.profiles)))):
         shape = ClusterVariant(inferred.members, "run as it is", bool(row % 2), versions, base=inferred)
-        case = Case(
-            SCRIPT_REQUEST, replace(inferred, versions=versions), seed=row or None, moved=shape.has_moved_leader
-        )
+        spec = replace(inferred, versions=versions)
+        case = Case(SCRIPT_REQUEST, spec, seed=row or None, moved=shape.has_moved_leader, max_stall=subject.max_stall)
         fault_free.append(StageCase("calm", shape, case))
     first_case = fault_free[0].case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
-    fault_free[OLD_FILES_INDEX:OLD_FILES_INDEX] = _generate_old_files_cases(subject, runner.first, fault_free[0])
+    fault_free[1:1] = _generate_hazard_cases(subject, runner.first, fault_free[0])
+    other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
     run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
     faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
     result = runner.run_stages(
         on_progress,
+        other_releases,
         GateStage("calm", share, "without faults", lambda: iter(fault_free)),
         GateStage("faults", 1 - share, "with one fault at a change", faults),
     )
@@ -118,18 +119,24 @@ def gate_program(
     lint_findings = lint_script_run(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )
-    result.findings = tuple(dict.fromkeys([*runner.check_predictions(lint_findings), *result.findings]))
+    result.findings = tuple(dict.fromkeys([*result.rate_findings(lint_findings), *result.findings]))
     runner.add_branch_findings(result, first_case.spec)
     return result
 
 
-def _generate_old_files_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:
-    """Yield ``stage_case`` with old database files on the node that the program adds in the run ``first``, if any."""
+def _generate_hazard_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:
+    """Yield ``stage_case`` with each known hazard of the membership change that the run ``first`` made, if any."""
     if (observed := as_is.runbook_from_run(subject, first)) is None:
         return
-    new_node = observed.newcomer or observed.node
-    for variant in old_files_variants(observed.verb, [stage_case.variant], new_node.name):
-        yield StageCase("calm", variant, replace(stage_case.case, spec=variant.spec))
+    if observed.verb == PlanVerb.ADD:
+        old_node, new_node = "", observed.node.name
+    else:
+        old_node, new_node = observed.node.name, observed.newcomer.name if observed.newcomer else ""
+    for variant in list_observed_hazards(
+        stage_case.variant, old_node, new_node, [stop.node for stop in first.pod_stops]
+    ):
+        spec = replace(stage_case.case.spec, begin=variant.spec.begin)
+        yield StageCase("calm", variant, replace(stage_case.case, spec=spec))
 
 
 def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | None:
@@ -138,7 +145,7 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     Return None if the program does change a healthy cluster, or if it cannot be evaluated on a broken one either.
     """
     started_at, path = settings.clock(), Path(subject.file)
-    case = as_is.build_script_case(path, subject.base, None, subject.arguments)
+    case = Case(SCRIPT_REQUEST, infer_program_lab(subject))
     baseline = Script(path, subject.arguments, subject.data).run(case, settings.should_stop)
     idle = None if baseline.changes else as_is.lint_idle_program(subject, case.spec, baseline, settings.should_stop)
     if idle is None:
@@ -211,8 +218,11 @@ def gate_runbook(
         pairs,
         settings.corpus,
     )
-    result = runner.run_stages(on_progress, *stages)
-    result.findings = (*runner.check_predictions(subject.findings(shapes[0])), *result.findings)
+    on_others, _ = partition_clusters(
+        subject, [replace(shapes[0], versions=other) for other in settings.other_profiles]
+    )
+    result = runner.run_stages(on_progress, [_to_script_case(subject.case(shape)) for shape in on_others], *stages)
+    result.findings = (*result.rate_findings(subject.findings(shapes[0])), *result.findings)
     result.skipped_variants = tuple(skipped)
     if baseline is not None:
         runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
@@ -228,7 +238,8 @@ def gate_runbook(
 
 def _to_script_case(steps: Case) -> Case:
     """Convert ``steps``, the test case of a plan, to a test case for a script with the same cluster and target node."""
-    return Case(replace(SCRIPT_REQUEST, node=steps.wanted.node), steps.spec, moved=steps.moved)
+    request = replace(SCRIPT_REQUEST, node=steps.wanted.node)
+    return Case(request, steps.spec, moved=steps.moved, max_stall=steps.max_stall)
 
 
 class _ScriptRunner:
@@ -246,11 +257,6 @@ class _ScriptRunner:
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._counted_runs: list[StageRun] = []
-        self._is_healthy_without_faults = False
-
-    def check_predictions(self, findings: Sequence[LintFinding]) -> Sequence[LintFinding]:
-        """Return ``findings`` at the levels that the fault-free runs support. Call this after :meth:`run_stages`."""
-        return downgrade_predictions(findings) if self._is_healthy_without_faults else findings
 
     def generate_fault_cases(
         self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
@@ -348,17 +354,17 @@ class _ScriptRunner:
                 return replay_on_real_servers(failure, self._settings, steps)
         return failure
 
-    def run_stages(self, on_progress: GateProgressCallback, *stages: GateStage) -> GateResult:
+    def run_stages(
+        self, on_progress: GateProgressCallback, other_releases: Sequence[Case], *stages: GateStage
+    ) -> GateResult:
         """Run the test cases of ``stages`` and return the result. The caller adds the lint findings for the source.
 
         The first test case must be the one that the constructor ran, because its result is reused.
         """
-        subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop)
+        subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop, self._may_leave_incomplete)
         runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions)
-        runs.run_cases(self._summaries)
+        runs.run_cases(self._summaries, other_releases)
         self._counted_runs = runs.counted_runs
-        # The final state is not checked if the script depended on a command that the lab could not run.
-        self._is_healthy_without_faults = runs.is_healthy_without_faults and self.first.misled == inf
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
             check_missing_timeout(subject, outcome.last_call)
@@ -379,6 +385,9 @@ class _ScriptRunner:
             if others
             else self.first.way,
         )
+
+    def _may_leave_incomplete(self, case: Case) -> bool:
+        return bool(self._results[case].code) and not self._settings.strict
 
     def _run(self, case: Case) -> RunSummary:
         return summarize_script_run(case, self._script.run(case, self._settings.should_stop))

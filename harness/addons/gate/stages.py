@@ -13,8 +13,9 @@ from itertools import chain, islice
 from types import MappingProxyType
 
 from harness.addons.gate._fault_order import Priority, describe_plan_sites, order_faults
+from harness.addons.gate._hazards import list_new_node_hazards
 from harness.addons.gate._selection import ALL_CASES, CaseSelection
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant, old_files_variants
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
 from harness.addons.gate.subject import Subject
 from harness.cluster import Versions
@@ -40,7 +41,7 @@ Task priorities change ``PCT_DEPTH - 1`` times in such a run.
 SEEDS_PER_CLUSTER = 40
 """The number of runs with random delays and event ordering for each cluster."""
 OLD_FILES_INDEX = 2
-"""The position of the cluster whose new node has old files. It is early, so that a small budget reaches it."""
+"""The position of the clusters with the hazards of a new node. It is early, so that they also get faults."""
 _CASES_PER_TURN = 8
 """The number of single faults that each cluster gets in turn. They share the simulation up to their faults."""
 
@@ -277,8 +278,8 @@ def select_applicable_clusters(
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
     """Return the test clusters on which the procedure ``subject`` can run, and the skipped clusters with the reason.
 
-    If the procedure adds a node, they include a cluster in which that node has old database files. Raise
-    :class:`OvnswapError` if it can run on none of them.
+    If the procedure adds a node, they include clusters in which that node has old database files, or becomes the
+    leader of nb. Raise :class:`OvnswapError` if it can run on none of them.
     """
     applicable, skipped = partition_clusters(subject, subject.select_clusters(profiles))
     if not applicable:
@@ -288,6 +289,6 @@ def select_applicable_clusters(
             why=f"on {shape.description}: {reason}",
             todo="check the procedure with ovnswap lint",
         )
-    with_old_files, refused = partition_clusters(subject, old_files_variants(subject.verb, applicable, subject.node))
-    applicable[OLD_FILES_INDEX:OLD_FILES_INDEX] = with_old_files
+    hazards, refused = partition_clusters(subject, list_new_node_hazards(subject.verb, applicable, subject.node))
+    applicable[OLD_FILES_INDEX:OLD_FILES_INDEX] = hazards
     return applicable, [*skipped, *refused]

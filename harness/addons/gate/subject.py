@@ -24,6 +24,7 @@ from harness.addons.gate.cluster_matrix import (
 from harness.addons.lab._stubs import Stub, get_stubs
 from harness.addons.runbooks import lint
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.execution._exports.text import ExportedText
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.source_file import decode
@@ -101,6 +102,12 @@ class Subject:
     accept_stall: bool = False
     """Whether the gate's command line allows a temporary quorum loss. The gated file cannot allow it."""
     _stubs: tuple[Stub, ...] = field(default_factory=get_stubs)
+    stated_members: int = 0
+    """The size that the user has stated, if it applies to a cluster whose node names come from the file. Else 0."""
+    max_stall: float | None = None
+    """The longest write stall that the user accepts without a fault, in seconds, or None for the default limit."""
+    substitution: str = ""
+    """The reason why a program is tested with nodes that the gate fills in, instead of as written, or ""."""
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
@@ -169,9 +176,9 @@ class Subject:
                 build_plan(request, view, lab.files)
             self._plan_cache[variant, seed] = replace(blank, wanted=request, export=self.bind_export(view, node, blank))
         case = self._plan_cache[variant, seed]
-        return replace(
-            case, pace=max(pace, KUBECTL_SECONDS) if case.wanted.procedure == ProcedureName.RUNBOOK else pace
-        )
+        if case.wanted.procedure == ProcedureName.RUNBOOK:
+            pace = max(pace, KUBECTL_SECONDS)
+        return replace(case, pace=pace, max_stall=self.max_stall)
 
     def plan(self, variant: ClusterVariant) -> tuple[Plan, ClusterView]:
         """Return the plan for the cluster variant ``variant``, and the cluster view that the plan is based on."""
@@ -434,11 +441,13 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         if file.base.nodes:
             subject.node = node or (inferred.node if inferred.has_named_target else "")
         elif inferred.is_cluster_specific and (not file.member_counts or inferred.verb == PlanVerb.REPLACE):
-            subject.base, subject.node, subject.member_counts = (
-                inferred.spec,
-                node or inferred.node,
-                (inferred.spec.members,),
-            )
+            subject.base, subject.node = inferred.spec, node or inferred.node
+            if file.member_counts not in ((), (inferred.spec.members,)):
+                subject.stated_members = file.member_counts[0]
+                subject.base = apply_stated_size(
+                    inferred, subject.stated_members, decode(file.data, file.file), file.file
+                )
+            subject.member_counts = (subject.base.members,)
         else:
             subject.base = with_installation_settings(inferred.spec, DEFAULT_SPEC)
             subject.example_cluster = inferred if inferred.spec.nodes and not file.member_counts else None

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from harness.addons.gate._config import CONFIG_FILE, MAX_MEMBERS, format_config
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs._pytest_config import find_pytest_config
 from harness.cli.output import print_message
@@ -30,13 +31,20 @@ _SOURCES = {
 
 @click.command(cls=SectionCommand)
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
-def init(directory: Path) -> None:
+@click.option("--kube-ovn", metavar="v1.16.2", help=f"Your Kube-OVN release, which is written to {CONFIG_FILE}.")
+@click.option("--kubernetes", metavar="1.34", help="Your Kubernetes release.")
+@click.option("--members", type=click.IntRange(1, MAX_MEMBERS), help="Your number of ovn-central nodes.")
+def init(
+    directory: Path, kube_ovn: str | None = None, kubernetes: str | None = None, members: int | None = None
+) -> None:
     """Create a project with procedures, scenarios and a CI workflow.
 
     The workflow runs the scenarios and gates changed runbooks and procedures. DIRECTORY is created if necessary.
     Existing files are never overwritten.
     """
+    gate_config = format_config({"kube-ovn": kube_ovn, "kubernetes": kubernetes, "members": members})
     config = find_pytest_config(directory)
+    _write_new_file(directory / CONFIG_FILE, gate_config.encode())
     for name, source in _SOURCES.items():
         if name != _PYTEST_CONFIG or config is None:
             _write_new_file(directory / name, shipped_path(source).read_bytes())
@@ -52,6 +60,8 @@ def init(directory: Path) -> None:
     if directory.resolve() != Path.cwd():
         commands.insert(0, f"cd {shlex.quote(str(directory))}")
     click.echo("next: " + "\n      ".join(commands))
+    if kube_ovn is None or kubernetes is None:
+        click.echo(f"      then state your releases in {CONFIG_FILE}, or the gate tests the current ones")
     click.echo(f"      then edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
 
 

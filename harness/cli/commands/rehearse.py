@@ -25,6 +25,8 @@ from harness.cli.inputs.lab_spec import build_lab_from_source, build_lab_spec
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
+from harness.cli.options._sources import is_option_set
+from harness.cli.options._stall import max_stall_option
 from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.aliases import ROLE_ALIASES, aliased_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
@@ -53,6 +55,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
 from harness.rehearsal._ovs_bugs import explain_ovs_bug
+from harness.rehearsal._stall_limit import select_stall_limit
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -60,7 +63,6 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
 from harness.report._lab_origin import LabOrigin
@@ -160,6 +162,7 @@ _options = combine_options(
             is_flag=True,
             help="For a single run: start with nb and sb leaders that are not the first node in NODE_IPS.",
         ),
+        max_stall_option,
         click.option(
             "--pace", type=click.FloatRange(0, 3600), default=0.0, help="Delay between steps, in cluster seconds."
         ),
@@ -295,6 +298,7 @@ def _rehearse(
     case = Case(
         change, spec, (), source.options.seed, pace=options.pace, moved=options.another_leads, core=options.core
     )
+    case = replace(case, max_stall=options.max_stall)
     if runbook is not None:
         from harness.cli import _export_rehearsal
 
@@ -436,6 +440,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     script, case = choose_script(context, Path(file), build_lab_spec(context, source), verb or "", node)
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
     case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.another_leads, hits=planned_faults)
+    case = replace(case, max_stall=options.max_stall)
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
         replay_arguments = ReplayArguments(
@@ -447,6 +452,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             is_inferred,
             context.meta[ARGUMENTS],
             stubs=tuple(map(str, script.stubs)),
+            members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
         )
         _report_releases(case.spec.versions)
         text, code = as_is.run_script_once(script, case, replay_arguments, options.form)
@@ -510,6 +516,11 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
         raise BadInput(
             "--other-leader applies only to a single run",
             todo="add --at, --no-faults or --replay-schedule, or remove the option",
+        )
+    if options.max_stall is not None and (options.hits or not options.is_one_run):
+        raise BadInput(
+            "--max-stall applies only to a single run without faults",
+            todo="add --no-faults or --replay-schedule, or use ovnswap gate",
         )
     if options.dask and (backend != "sim" or options.is_one_run):
         raise BadInput("--dask applies only to multiple runs in the simulator", todo="remove the option")
@@ -586,7 +597,8 @@ def _run_once(
     write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
     if summary.stall_explanation is not None and has_unaccepted_stall(summary):
-        print_message(f"the run failed: writes stopped for more than {MAX_STALL_SECONDS:.0f} s without a fault (L2)")
+        limit = select_stall_limit(case.max_stall)
+        print_message(f"the run failed: writes stopped for more than {limit:g} s without a fault (L2)")
         for line in summary.stall_explanation.lines():
             print_message(line)
         context.exit(ExitCode.FAILED)

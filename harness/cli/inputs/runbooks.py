@@ -6,11 +6,11 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 import click
-from click.core import ParameterSource
 
 from harness.addons.gate.cluster_matrix import with_installation_settings
 from harness.addons.gate.subject import request_for_plan, translate_plan
 from harness.addons.runbooks import reader as runbook
+from harness.cli.options._sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
 from harness.cluster._duplicate_nodes import check_distinct_nodes
@@ -56,8 +56,7 @@ def lab_for_runbook(
     lab that the command-line options specify. It is used instead if the user set the number of members or spares, or
     chose a ``node`` that the runbook's cluster lacks. Raise :class:`BadInput` if that cluster is inconsistent.
     """
-    sources = {context.get_parameter_source(option) for option in ("members", "spares")}
-    has_size_option = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
+    has_size_option = is_option_set(context, "members") or is_option_set(context, "spares")
     inferred = inferred_cluster.spec
     check_distinct_nodes(inferred)
     if has_size_option or (node and node not in inferred.node_names()):

@@ -9,9 +9,11 @@ import click
 
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.formats.source_file import read_bytes
 from harness.cli.inputs.programs import ARGUMENTS
 from harness.cli.inputs.runbooks import lab_for_runbook
+from harness.cli.options._sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -26,9 +28,23 @@ def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: s
     arguments, data = context.meta[ARGUMENTS], read_bytes(path)
     if not node:
         script = Script(path, arguments, runbook.extract_procedure(data, str(path), verb) if verb else b"")
-        return script, build_script_case(path, spec, None, arguments, verb, print_message)
+        is_size_stated = is_option_set(context, "members")
+        return script, build_script_case(
+            path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated
+        )
     script = Script.from_procedure(path, data, verb)
-    spec = spec if spec.nodes or script.home is None else lab_for_runbook(context, spec, script.home, node)
+    if not spec.nodes and script.home is not None:
+        spec = _select_runbook_lab(context, spec, script, node)
     if node not in spec.node_names():
         raise BadInput(f"node {node} not found", todo=f"set --node to one of: {', '.join(spec.node_names())}")
     return script, Case(replace(SCRIPT_REQUEST, node=node), spec)
+
+
+def _select_runbook_lab(context: click.Context, spec: ClusterSpec, script: Script, node: str) -> ClusterSpec:
+    assert script.home is not None, "the script must be one procedure of a runbook"
+    lab = lab_for_runbook(context, spec, script.home, node)
+    if node in lab.node_names() or node not in script.home.spec.node_names():
+        return lab
+    # The size was stated, but only the runbook has a node of this name.
+    sized = apply_stated_size(script.home, spec.members, script.data.decode(), script.path.name)
+    return replace(sized, versions=spec.versions, begin=spec.begin)

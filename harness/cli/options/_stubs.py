@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import click
 
-from harness.addons.lab._stubs import use_stubs
+from harness.addons.lab._stubs import Stub, use_stubs
 
 stub_option = click.option(
     "--stub",
@@ -20,12 +20,18 @@ stub_option = click.option(
 
 def select_stubs(context: click.Context, files: Iterable[str]) -> None:
     """Validate ``--stub`` for the scripts among ``files``, and use the stubs until the command ends."""
-    if not context.params["stub"]:
-        return
+    if stubs := load_stubs(context.params["stub"], files):
+        context.with_resource(use_stubs(stubs))
+
+
+def load_stubs(values: Sequence[str], files: Iterable[str]) -> tuple[Stub, ...]:
+    """Parse the ``values`` of ``--stub``, and validate them for the scripts among ``files``."""
+    if not values:
+        return ()
     # Imported lazily because it loads the lab.
     from harness.addons.runbooks._stub_rules import check_stubbed_files, parse_stubs
 
-    stubs = parse_stubs(context.params["stub"])
+    stubs = parse_stubs(values)
     for path in filter(Path.is_file, map(Path, files)):
         check_stubbed_files(path, stubs)
-    context.with_resource(use_stubs(stubs))
+    return stubs

@@ -1,4 +1,4 @@
-"""Tests that a lint rule that predicts damage fails a procedure only if a fault-free run fails too."""
+"""Tests that the runs decide about the damage that lint predicts."""
 
 import json
 import re
@@ -51,7 +51,15 @@ def analyze(text):
 @pytest.mark.parametrize(("wait", "code", "level"), [("sleep 59", 0, "warning"), (":", 1, "error")])
 def test_predicted_damage_is_error_only_if_run_fails(tmp_path, command, wait, code, level):
     exit_code, levels = evaluate(tmp_path, command, re.sub(".* wait pod/.*", wait, REMOVAL))
-    assert (exit_code, levels["SCALE-EARLY"]) == (code, level), levels
+    assert (exit_code, levels["SCALE-EARLY"]) == (code, level if command[0] == "lint" else "warning"), levels
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("options", "code", "level"), [((), 0, "warning"), (("--strict",), 1, "error")])
+def test_lint_error_fails_healthy_script_only_if_strict(tmp_path, options, code, level):
+    unconfirmed = re.sub(".*while kubectl ko.*", "  sleep 10", REJOIN)
+    exit_code, levels = evaluate(tmp_path, (*COMMANDS[1], "--kubernetes", "1.36", *options), unconfirmed)
+    assert (exit_code, levels["KICK-UNCONFIRMED"]) == (code, level), levels
 
 
 @pytest.mark.slow
@@ -121,8 +129,7 @@ def test_slow_script_exceeds_only_default_budget_to_get_run_with_fault(tmp_path,
 
 
 @pytest.mark.slow
-def test_gate_warns_if_file_overrides_requested_size(tmp_path):
+def test_gate_rejects_file_with_addresses_of_more_members_than_stated(tmp_path):
     (path := tmp_path / "change.sh").write_text(REMOVAL)
-    for members in "45":
-        result = ovnswap(*COMMANDS[1], str(path), "--kube-ovn", "v1.16.2", "--members", members)
-        assert ("--from" in result.stderr) is (members == "4")
+    codes = [ovnswap(*COMMANDS[1], str(path), "--kube-ovn", "v1.16.2", "--members", size).exit_code for size in "45"]
+    assert codes == [2, 0]

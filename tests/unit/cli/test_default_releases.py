@@ -84,13 +84,11 @@ def test_saved_plan_with_invalid_releases_is_rejected(tmp_path: Path, lab: objec
     assert mentions(error_of(ovnswap("rehearse", str(path), "--calm"), BadInput).seen, path)
 
 
-def test_gate_starts_with_current_kubernetes_version_unless_saved_plan_has_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_current_releases_decide_gate_for_procedure_and_export(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first = []
     monkeypatch.setattr(
-        gate._GateInput, "run_gate", lambda _self, settings, *_: first.append(settings.profiles[0]) or sys.exit()
+        gate.GateInput, "run_gate", lambda _self, settings, *_: first.append(settings.profiles[0]) or sys.exit()
     )
     for subject in ("guarded:remove", save_plan(tmp_path / "plan.md")):
         ovnswap("gate", subject)
-    assert [profile.kubernetes for profile in first] == [(1, 36), (1, 20)]
+    assert [profile.kubernetes for profile in first] == [(1, 36), (1, 36)]

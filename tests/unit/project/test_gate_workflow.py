@@ -279,3 +279,12 @@ def test_workflow_budget_is_at_most_half_of_job_limit(path: str) -> None:
     (minutes,) = re.findall(r"--time-budget (\d+)m", command)
     assert command.startswith("ci/gate.sh") or "--share-budget" in command
     assert int(minutes) <= job["timeout-minutes"] / 2
+
+
+@pytest.mark.slow
+def test_script_gates_unchanged_runbook_on_newly_stated_release(repository: Path) -> None:
+    (repository / "ovnswap.toml").write_text('[cluster]\nkube-ovn = "v1.14.5"\nkubernetes = "1.20"\n', encoding="utf-8")
+    git(repository, "add", "ovnswap.toml")
+    process = run_gate_step(repository)
+    (report,) = (repository / "gate-report").glob("*/gate.json")
+    assert json.loads(report.read_text())["subjects"][0]["kubeOvnReleases"] == ["v1.14.5"], process.stderr

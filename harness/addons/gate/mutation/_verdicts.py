@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.addons.gate._predictions import downgrade_predictions
+from harness.addons.gate._lint_levels import demote_guesses
 from harness.addons.gate._step_changes import compare_steps
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.mutation.runs import LINT, RUN, SURVIVED
@@ -57,7 +57,8 @@ class GateVerdict:
 
 def limit_settings(settings: GateSettings, run_limit: int) -> GateSettings:
     """Return the settings of ``ovnswap gate --runs RUN_LIMIT --jobs 1 --replays 0``."""
-    return replace(settings, budget=None, runs=run_limit, jobs=1, max_real_replays=0)
+    # The runs on other releases cannot change the verdict.
+    return replace(settings, budget=None, runs=run_limit, jobs=1, max_real_replays=0, other_profiles=())
 
 
 def gate_mutant(
@@ -83,7 +84,7 @@ def _lint(mutant: Subject, settings: GateSettings, baseline: Subject | None) -> 
     first = next((variant for variant in variants if partition_clusters(mutant, [variant])[0]), None)
     if first is None:
         return []
-    findings = list(downgrade_predictions(mutant.findings(first)))
+    findings = list(demote_guesses(mutant.findings(first)))
     if baseline is not None:
         with suppress(BadInput):  # The baseline may apply only to other clusters.
             findings += compare_steps(mutant, baseline, first).findings

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate._program_lab import infer_program_lab
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation._verdicts import GateVerdict, limit_settings
 from harness.addons.gate.mutation.runs import EQUIVALENT, MutantResult
@@ -53,7 +54,7 @@ def score_script_mutants(
     changes nothing.
     """
     is_expired, path = partial(settings.is_expired, settings.clock()), Path(subject.file)
-    case = as_is.build_script_case(path, subject.base, None, subject.arguments, notify=notify)
+    case = Case(as_is.SCRIPT_REQUEST, infer_program_lab(subject, notify))
     baseline = run_script(path, case.spec, arguments=subject.arguments)
     if baseline.failures or not baseline.changes:
         raise BadInput(

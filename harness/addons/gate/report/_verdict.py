@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.addons.gate._untested_releases import find_untested_branches
+from harness.addons.gate._untested_releases import describe_versions, name_versions
 from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.cluster._unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
 from harness.report._brief import Remark, list_disruptions, list_omissions
-from harness.util.phrases import count_noun
+from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean
 
 
@@ -26,7 +27,7 @@ def describe_outcome(result: GateResult) -> str:
     if failed := sum(failure.count for failure in result.failures):
         fault_free = sum(stage.failed_runs for stage in result.stages if stage.name in FAULT_FREE_STAGES)
         condition = " without a fault" if fault_free == failed else ""
-        parts += [f"{failed} of {runs} failed{condition}", describe_failed_releases(result)]
+        parts.append(f"{failed} of {runs} failed{condition}")
     if result.long_stall_description:
         parts.append("writes stop for too long")
     if result.errors:
@@ -35,22 +36,39 @@ def describe_outcome(result: GateResult) -> str:
         parts.append("worse than the baseline")
     if result.has_unaccepted_waiver:
         parts.append("the file allows quorum loss")
-    return "; ".join(filter(None, parts))
+    return "; ".join(parts)
 
 
-def describe_failed_releases(result: GateResult) -> str:
-    """Name the Kube-OVN releases that failed, or return "" unless the failures depend on the release."""
-    if not result.failures or not all(failure.affected_releases for failure in result.failures):
-        return ""
-    failed = {release for failure in result.failures for release in failure.affected_releases}
-    if failed.issuperset(result.tested_releases):
-        return ""
-    return f"seen only on Kube-OVN {', '.join(sorted(failed))} (select your release with --kube-ovn)"
+def describe_tested(result: GateResult) -> Remark | None:
+    """Return the sizes and releases that decided the verdict, or None if nothing ran."""
+    if not result.tested_variants:
+        return None
+    sizes = sorted({variant.members for variant in result.tested_variants})
+    members = count_noun(sizes[0], "member") if len(sizes) == 1 else f"{join_names(map(str, sizes))} members"
+    first, *others = dict.fromkeys(variant.versions for variant in result.tested_variants)
+    more = f", and {len(others)} more" if others else ""
+    return Remark("tested", f"{members} on {describe_versions(first)}{more}")
+
+
+def list_run_warnings(result: GateResult) -> list[Remark]:
+    """Return the failed runs that do not fail the gate, and a warning if a tested release was not examined."""
+    warnings = [
+        Remark("warning", f"fails on {describe_versions(run.versions)}", f"fails on {name_versions(run.versions)}")
+        for run in result.other_releases
+        if run.problem
+    ]
+    if stopped := sum(failure.count for failure in result.unresumable_failures):
+        problem = f"cannot resume after a member fails ({count_noun(stopped, 'run')})"
+        warnings.append(Remark("warning", problem, "cannot resume"))
+    if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
+        warnings.append(Remark("warning", unexamined))
+    return warnings
 
 
 def list_pass_remarks(result: GateResult) -> list[Remark]:
-    """Return the coverage of a pass, the conditions on which it relies, and its warnings."""
-    return [*_list_coverage(result), *_list_limits(result), *_list_warnings(result)]
+    """Return the cluster and the coverage of a pass, the conditions on which it relies, and its warnings."""
+    tested = filter(None, [describe_tested(result)])
+    return [*tested, *_list_coverage(result), *_list_limits(result), *_list_warnings(result)]
 
 
 def _list_coverage(result: GateResult) -> Iterator[Remark]:
@@ -67,9 +85,9 @@ def _list_coverage(result: GateResult) -> Iterator[Remark]:
         yield Remark(label, f"only --faults {','.join(faults)}", count_noun(len(faults), "fault type"))
     if result.selection.shard.count > 1:
         yield Remark(label, f"only shard {result.selection.shard}")
-    if untested := find_untested_branches(result.tested_releases):
-        count = count_noun(len(untested), "untested release")
-        yield Remark(label, f"not tested on Kube-OVN {', '.join(untested)}", count)
+    if result.other_releases:
+        count = count_noun(len(result.other_releases), "other release")
+        yield Remark(label, f"{count} with one fault-free run each", count)
 
 
 def _list_limits(result: GateResult) -> Iterator[Remark]:
@@ -78,6 +96,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
     if result.handover_runs and not result.skipped_steps:
         finished = f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}"
         yield Remark("limits", finished, count_noun(result.handover_runs, "handover"))
+    if result.subject.substitution:
+        yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
     if result.waived_steps:
         yield Remark("limits", result.waiver_description, "--accept-stall")
     if result.approval:
@@ -86,6 +106,7 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
 
 def _list_warnings(result: GateResult) -> Iterator[Remark]:
     stall = max(result.metrics.stall_seconds.values(), default=0.0)
+    yield from list_run_warnings(result)
     yield from list_disruptions(stall, result.metrics.skipped_handovers)
     rules = [finding.rule for finding in result.findings if finding.level == WARNING or finding.rule == NOT_REACHED]
     if rules:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 
 from harness.addons.gate.report._exposure import format_exposures
+from harness.addons.gate.report._verdict import list_run_warnings
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     describe_exempt_runs,
@@ -19,6 +20,7 @@ from harness.addons.gate.report.text import (
     format_metrics,
     format_metrics_line,
     format_not_run,
+    format_other_releases,
     format_real_replay,
     format_replay_command,
     format_step_changes,
@@ -47,11 +49,10 @@ MAX_MESSAGE_LENGTH = 4000
 def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
     """Yield the GitHub workflow commands that annotate the results.
 
-    GitHub shows only ten annotations of a step, so the most important come first: the root causes and the worst failure
-    of each procedure. The other lint findings follow.
+    GitHub shows only ten annotations of a step, so the worst failure of each procedure comes first. The lint
+    findings follow.
     """
     for result in results:
-        yield from (_finding_annotation(result, cause) for cause in result.root_cause_findings)
         for failure in result.failures[:1]:
             events = [keep_tags(line.strip(), line) for line in event_log_lines(failure.shortest_run)][:-1]
             first = next((at for at, line in enumerate(events) if has_tag(line, *Outage)), len(events) - 1)
@@ -81,6 +82,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
         if warning := describe_skipped_handovers(result.metrics.skipped_handovers):
             yield _annotation("warning", result, result.subject.line, "flow handover", warning)
+        for remark in list_run_warnings(result):
+            yield _annotation("warning", result, result.subject.line, "warning", remark.text)
         if result.approval:
             yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
         if result.step_changes or result.approval_digest:
@@ -89,11 +92,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
         if result.not_run_reason:
             yield _annotation("notice", result, result.subject.line, "only analyzed, not run", format_not_run(result))
     for result in results:
-        yield from (
-            _finding_annotation(result, finding)
-            for finding in result.findings
-            if finding not in result.root_cause_findings
-        )
+        yield from (_finding_annotation(result, finding) for finding in result.findings)
 
 
 def _finding_annotation(result: GateResult, finding: LintFinding) -> str:
@@ -150,12 +149,10 @@ def format_job_summary(
 
 def _format_section(result: GateResult) -> Iterator[str]:
     yield from (f"### {_escape_cell(result.subject.label)}: {format_verdict(result.verdict)}", "")
-    yield from (
-        f"- line {cause.line}: `{cause.rule}`: {_escape_cell(cause.seen)}" for cause in result.root_cause_findings
-    )
     yield from (f"- {_escape_cell(clean(reason))}" for reason in (*result.reasons, *list_verdict_limits(result)))
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
+    yield from (f"- {_escape_cell(line.strip())}" for line in format_other_releases(result))
     if result.baseline_metrics is not None:
         yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
     if result.incomplete_reason:

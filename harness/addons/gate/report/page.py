@@ -15,6 +15,7 @@ from harness.addons.gate.report.text import (
     format_location,
     format_long_stall,
     format_metrics_line,
+    format_other_releases,
     format_replay_command,
     format_stall,
     format_switch_metrics,
@@ -57,7 +58,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
         notes += [f"{label}{line.strip()}" for line in format_long_stall(result)]
         notes += [f"{label}{clean(limit)}" for limit in (*result.regressions, *list_verdict_limits(result))]
-        notes += [f"{label}{line}" for line in format_exemptions(result)]
+        notes += [f"{label}{line}" for line in (*format_other_releases(result), *format_exemptions(result))]
         notes += [f"{label}{line.strip()}" for line in format_approval(result)]
         for failure in result.failures[:MAX_SHOWN_FAILURES]:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(
@@ -191,14 +192,12 @@ def _summary_fields(results: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
 
 
 def _findings_table(results: Sequence[GateResult], first: int) -> Table:
-    """Return a table of the lint findings, with root causes first and the rest ordered by severity.
+    """Return a table of the lint findings, ordered by severity.
 
     ``first`` is the number of leading columns to omit.
     """
     pairs = [(result, finding) for result in results for finding in result.findings]
-    pairs.sort(
-        key=lambda pair: (pair[1] not in pair[0].root_cause_findings, (ERROR, WARNING, NOTE).index(pair[1].level))
-    )
+    pairs.sort(key=lambda pair: (ERROR, WARNING, NOTE).index(pair[1].level))
     rows = []
     for result, finding in pairs:
         where = format_location(result, finding.line, finding.file)

@@ -10,12 +10,13 @@ from itertools import islice
 from typing import Any
 
 from harness.addons.gate._approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate._config import CONFIG_FILE
 from harness.addons.gate._selection import ALL_CASES
-from harness.addons.gate._untested_releases import describe_tested_releases, find_untested_branches
+from harness.addons.gate._untested_releases import describe_tested_releases, describe_versions, find_untested_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
-from harness.addons.gate.report._verdict import describe_failed_releases, describe_outcome, list_pass_remarks
+from harness.addons.gate.report._verdict import describe_outcome, describe_tested, list_pass_remarks, list_run_warnings
 from harness.addons.gate.result import (
     FAILED,
     FAULT_FREE_STAGES,
@@ -30,6 +31,7 @@ from harness.addons.lab._stubs import describe_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.cluster import Versions
 from harness.cluster._switch_restarts import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
@@ -66,8 +68,10 @@ def _format_briefly(result: GateResult) -> Iterator[str]:
         available = WIDTH - len(f"verdict: passed: : {outcome}")
         if len(label) > available:
             label = f"...{label[3 - available :]}"
-    elif evidence := list(_evidence_lines(result)):
-        yield from (*evidence, "")
+    else:
+        if evidence := list(_evidence_lines(result)):
+            yield from (*evidence, "")
+        yield from format_remarks([*filter(None, [describe_tested(result)]), *list_run_warnings(result)])
     yield f"verdict: {format_verdict(result.verdict)}: {label}: {outcome}"
     yield from conclusion_lines(result)
     yield suggest_next_command(result)
@@ -78,7 +82,7 @@ def _evidence_lines(result: GateResult) -> Iterator[str]:
     for failure in result.failures[:1]:
         yield from _failure_lines(result, failure, details=False)
     yield from _long_stall_lines(result)
-    errors = list(dict.fromkeys([*result.root_cause_findings, *result.errors]))
+    errors = result.errors
     unreached = [finding for finding in result.findings if finding.rule == NOT_REACHED and finding not in errors]
     findings = [*errors, *unreached]
     yield from (_finding_line(result, finding, details=False) for finding in findings[:_MAX_BRIEF_FINDINGS])
@@ -100,13 +104,17 @@ def conclusion_lines(result: GateResult) -> list[str]:
 
 
 def _describe_main_cause(result: GateResult) -> str:
-    if result.failures and not result.root_cause_findings:
+    """Describe the failure that the report explains first, and that the next command replays."""
+    if result.failures:
         failure = result.failures[0]
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
             return f"{format_location(result, failure.line, failure.file)}: {_describe_reason(failure)}"
         return describe_cause(failure.shortest_run)
-    if errors := result.root_cause_findings or result.errors:
-        return f"{_locate_finding(result, errors[0])}: {errors[0].rule}: {errors[0].seen}"
+    if result.long_stall_description:
+        step = result.long_stall_explanation.causing_step if result.long_stall_explanation is not None else None
+        return f"{step}: {result.long_stall_description}" if step is not None else result.long_stall_description
+    if result.errors:
+        return f"{_locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
     return result.reasons[0]
 
 
@@ -114,6 +122,8 @@ def suggest_next_command(result: GateResult) -> str:
     if result.failures:
         return f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
     if result.verdict == PASSED:
+        if any(run.problem for run in result.other_releases):
+            return f"next: state your releases in {CONFIG_FILE}, or with --kube-ovn and --kubernetes; -v for details"
         if result.coverage_level == LESS:
             return "next: for every fault at every step, use --at-least first-round --time-budget 15m; -v for details"
     elif commands := [*_next_command_lines(result), *_advise_on_unsupported(result)]:
@@ -126,14 +136,14 @@ def suggest_next_command(result: GateResult) -> str:
 def _next_command_lines(result: GateResult) -> Iterator[str]:
     """Yield the command that shows the cause of a failed gate, if there is one."""
     has_lint_error = any(not isinstance(finding, ComparisonFinding) for finding in result.errors)
-    if has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint does not read saved plans.
-        arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
-        stubs = [word for stub in result.subject.stubs for word in ("--stub", str(stub))]
-        yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *stubs, *arguments])}"
-    elif result.failures:
+    if result.failures:
         yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
     elif result.long_stall_case is not None:
         yield f"next: {format_replay_command(result, result.long_stall_case)}"
+    elif has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint rejects saved plans.
+        arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
+        stubs = [word for stub in result.subject.stubs for word in ("--stub", str(stub))]
+        yield f"next: {shlex.join(['ovnswap', 'lint', result.subject.file, *stubs, *arguments])}"
     elif result.has_unaccepted_waiver:
         yield "next: create the plan without --accept-stall, or add that option to this command to accept the outage"
 
@@ -142,7 +152,6 @@ def _format_subject(result: GateResult) -> Iterator[str]:
     yield verdict_line(result)
     yield from _next_command_lines(result)
     yield ""
-    yield from (_finding_line(result, cause, details=True) for cause in result.root_cause_findings)
     for failure in result.failures[:MAX_SHOWN_FAILURES]:
         yield from _failure_lines(result, failure, details=True)
     if len(result.failures) > MAX_SHOWN_FAILURES:
@@ -151,9 +160,7 @@ def _format_subject(result: GateResult) -> Iterator[str]:
             "Use -o json to list all of them"
         )
     yield from _long_stall_lines(result)
-    for finding in result.findings:
-        if finding not in result.root_cause_findings:
-            yield _finding_line(result, finding, details=True)
+    yield from (_finding_line(result, finding, details=True) for finding in result.findings)
     yield from _unsupported_lines(result)
     yield from _advise_on_unsupported(result)
     if result.runs:
@@ -189,7 +196,16 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         exempt = f", {stage.exempt_runs} exempt" if stage.exempt_runs else ""
         runs = count_noun(stage.total_runs, "run")
         yield f"{stage.name}: {runs} {stage.words}{more}: {stage.failed_runs} failed{exempt}{void}"
+    yield from format_other_releases(result)
     yield from format_exemptions(result)
+
+
+def format_other_releases(result: GateResult) -> Iterator[str]:
+    """Yield the result of the run on each release that does not decide the verdict."""
+    for run in result.other_releases:
+        yield f"other release: {describe_versions(run.versions)}: {clean(run.problem) or 'passed'}"
+        if run.problem:
+            yield f"  replay: {format_replay_command(result, run.summary.case)}"
 
 
 def _unsupported_lines(result: GateResult) -> Iterator[str]:
@@ -237,8 +253,10 @@ def format_approval(result: GateResult) -> list[str]:
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
-    """Return the stubs, waiver, handovers and approval on which the verdict relies, and the releases that it omits."""
+    """Return the stubs, waiver, handovers and approval on which the verdict relies, its cluster, and its warnings."""
     limits = [describe_stubs(result.subject.stubs)] if result.subject.stubs else []
+    if result.subject.substitution:
+        limits.append(f"run with nodes that the gate filled in, because {result.subject.substitution}")
     if result.command_step_count:
         limits.append(describe_command_steps(result.command_step_count))
     if result.waived_steps and not result.has_unaccepted_waiver:
@@ -248,9 +266,9 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}{skipped}")
     if result.approval:
         limits.append(f"the difference from the baseline is approved in {result.approval}")
-    if result.verdict == PASSED and (untested := find_untested_branches(result.tested_releases)):
-        limits.append(f"not tested on Kube-OVN {', '.join(untested)}")
-    return limits
+    if tested := describe_tested(result):
+        limits.append(f"tested with {tested.text}")
+    return [*limits, *(f"warning: {remark.text}" for remark in list_run_warnings(result))]
 
 
 def format_exemptions(result: GateResult) -> Iterator[str]:
@@ -260,6 +278,8 @@ def format_exemptions(result: GateResult) -> Iterator[str]:
             f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}{quorum}: "
             f"{clean(failure.words)} ({clean(failure.exemption_reason)})"
         )
+        if failure in result.unresumable_failures:
+            yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
     if hidden := sum(failure.count for failure in result.tolerated_failures[MAX_SHOWN_FAILURES:]):
         yield f"tolerated: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
 
@@ -272,6 +292,8 @@ def describe_exempt_runs(result: GateResult) -> str:
 
 def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -> Iterator[str]:
     yield f"{format_location(result, failure.line, failure.file)}: {format_failure_headline(failure)}"
+    if not details:
+        yield f"  on {failure.variant.description}"
     yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
     if details:
         example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
@@ -332,7 +354,7 @@ def summarize_verdict(result: GateResult) -> str:
     parts += [result.waiver_description] if result.has_unaccepted_waiver else []
     if result.verdict == FAILED and not failed:  # Start with the reason for the failure.
         parts.append(parts.pop(0))
-    parts += [describe_failed_releases(result), *list_verdict_limits(result)]
+    parts += list_verdict_limits(result)
     return "; ".join(map(clean, filter(None, parts)))
 
 
@@ -407,13 +429,8 @@ def _describe_reason(failure: FailureMode) -> str:
 
 def format_failure_headline(failure: FailureMode) -> str:
     """Describe a group of failed runs in one line, including how often and where the failure occurs."""
-    only = (
-        f"; seen only on Kube-OVN {failure.release}, but other releases may be affected (test yours with --kube-ovn)"
-        if failure.release
-        else ""
-    )
     ovs_bug = f"; OVS bug: {failure.ovs_bug}" if failure.ovs_bug else ""
-    return f"{failure.verdict.value}: {_describe_reason(failure)}; {format_frequency(failure)}{only}{ovs_bug}"
+    return f"{failure.verdict.value}: {_describe_reason(failure)}; {format_frequency(failure)}{ovs_bug}"
 
 
 def format_frequency(failure: FailureMode) -> str:
@@ -464,6 +481,7 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         uses_original_cluster=uses_own_cluster,
         arguments=tested.arguments,
         stubs=tuple(map(str, tested.stubs)),
+        members=tested.stated_members if case.spec.nodes else 0,
     )
 
 
@@ -503,6 +521,18 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         else None,
         "kubeOvnReleases": list(result.tested_releases),
         "untestedKubeOvnReleases": find_untested_branches(result.tested_releases),
+        "tested": [cluster_variant_data(variant) for variant in result.tested_variants],
+        "otherReleases": [
+            {
+                **_versions_data(run.versions),
+                "problem": run.problem or None,
+                "replay": format_replay_command(result, run.summary.case),
+            }
+            for run in result.other_releases
+        ],
+        "warnings": [remark.text for remark in list_run_warnings(result)],
+        "maxStallSeconds": result.subject.max_stall,
+        "substitution": result.subject.substitution or None,
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
         "handover": {"runs": result.handover_runs, "skippedSteps": list(result.skipped_steps)},
@@ -585,7 +615,9 @@ def cluster_variant_data(variant: ClusterVariant) -> dict[str, Any]:
         "part": variant.target_role,
         "anotherLeads": variant.has_moved_leader,
         "asIn": variant.known_failure or None,
-        "kubernetes": ".".join(map(str, variant.versions.kubernetes)),
-        "kubeOvn": variant.versions.kube_ovn,
-        "ovs": variant.versions.ovs,
+        **_versions_data(variant.versions),
     }
+
+
+def _versions_data(versions: Versions) -> dict[str, str]:
+    return {"kubernetes": ".".join(map(str, versions.kubernetes)), "kubeOvn": versions.kube_ovn, "ovs": versions.ovs}

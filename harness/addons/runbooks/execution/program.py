@@ -20,6 +20,7 @@ from harness.addons.lab.state_dirs import read_bundled_file
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
+from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.formats import markdown as markdown_page
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
@@ -47,7 +48,7 @@ _REBOOT_MODULE = re.compile(r"\breboot:|\b(?:action|module): *[\w.]*reboot\b")
 _DEFAULT_ANSIBLE_FORKS = 5
 _NODE_ARGUMENT_PATTERN = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
-    r"|\b(?:drain|cordon|uncordon) )([a-z0-9][a-z0-9.-]*)(?: '?[\w./-]+?(-|=\S*)'?(?= |$))?"
+    r"|\b(?:drain|cordon|uncordon|(?:check|apply) stop) )([a-z0-9][a-z0-9.-]*)(?: '?[\w./-]+?(-|=\S*)'?(?= |$))?"
 )
 """A node name in a command or API request, and the suffix that shows whether a label is removed or added."""
 
@@ -286,13 +287,22 @@ def runbook_to_script(
 
 
 def infer_program_cluster(
-    path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), commands: Sequence[str] = (), verb: str = ""
+    path: Path,
+    spec: ClusterSpec,
+    arguments: Sequence[str] = (),
+    commands: Sequence[str] = (),
+    verb: str = "",
+    *,
+    is_size_stated: bool = False,
 ) -> ClusterSpec:
     """Infer the cluster that the file ``path`` is written for, including names, addresses and server IDs.
 
     Return ``spec`` unchanged if it already lists nodes, or if the file names no nodes. Node names can also come from
     the script's ``arguments``, and from the ``commands`` that it executed in earlier runs. If a runbook has several
     procedures, ``verb`` selects one by its operation, such as ``remove``.
+
+    If ``is_size_stated`` is set, or ``spec`` does not have the default size, the file supplies only the names. Raise
+    :class:`BadInput` if it needs more members.
     """
     if spec.nodes:
         return spec
@@ -322,20 +332,13 @@ def infer_program_cluster(
         inferences = inferences or runbook.infer_clusters(_build_outline_script(text, commands).encode(), "a.sh")
     if not inferences:
         return spec
-    first, requested = inferences[0].spec, {*zip(spec.node_names(), spec.addresses(), strict=True)}
-    installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
-    # Without an address or a server ID in the text, the inferred size and addresses are only a guess.
-    is_generic = not first.ids and not clusters.MentionedNodes.from_text(text).addresses
-    if installed and is_generic and spec.members > 3 and {*first.node_names()} <= {*spec.node_names()}:
+    first = inferences[0].spec
+    if is_size_stated or spec.members != ClusterSpec().members:
+        first = apply_stated_size(inferences[0], spec.members, "\n".join([text, *commands]), path.name)
+    is_installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
+    has_nodes = {*zip(spec.node_names(), spec.addresses(), strict=True)} >= {*first.nodes}
+    if can_use_default and is_installed and has_nodes and spec.members == first.members and not first.ids:
         return spec
-    if (
-        can_use_default
-        and installed
-        and spec.members in (first.members, *range(4, 10))
-        and not first.ids
-        and requested >= {*first.nodes}
-    ):
-        return spec  # spec has everything that the program names, and its size matches or was chosen explicitly.
     nodes = dict(zip(first.addresses(), first.node_names(), strict=True))
     for inferred in inferences[1:]:
         if inferred.has_named_target and inferred.node not in nodes.values():

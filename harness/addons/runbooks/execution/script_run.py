@@ -61,13 +61,13 @@ from harness.invariants.base import find_invariant_id
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.steps import Step
 from harness.rehearsal._old_files import faulty_nodes
+from harness.rehearsal._stall_limit import select_limited_history, select_stall_limit
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import OperatorFault, bridge_peer, get_fault
 from harness.rehearsal.lab_setup import apply_initial_faults, transfer_initial_leadership
 from harness.rehearsal.search._tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import (
-    MAX_STALL_SECONDS,
     RunFindings,
     Verdict,
     give_verdict,
@@ -175,6 +175,8 @@ class ScriptRun:
     """The programs that the script called, but that the lab could not run."""
     has_stopped_machine: bool = False
     """Whether one of the script's commands rebooted or powered off a node."""
+    max_stall: float | None = None
+    """The longest write stall that the user accepts, in seconds, or None for the default limit."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -259,8 +261,8 @@ class ScriptRun:
         """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
         if self.has_injected_fault or self.leaderless_databases or self.failures:
             return None
-        history = self.judged.history.without_backoff()
-        stalls = [(b - a, a, db) for db in DATABASES for a, b in history.stalls(db, MAX_STALL_SECONDS)]
+        history, limit = select_limited_history(self.judged.history, self.max_stall), select_stall_limit(self.max_stall)
+        stalls = [(b - a, a, db) for db in DATABASES for a, b in history.stalls(db, limit)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
         return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
 
@@ -327,7 +329,7 @@ class ScriptRun:
         """The verdict and its reasons, which are empty if the run passed. Unlike :attr:`failures`, a stall counts."""
         if self.stall is None:
             return give_verdict(self._findings)[0], self.failures
-        text = with_symptom(f"{self.stall[1]} (limit: {MAX_STALL_SECONDS:.0f} s)", "write stall")
+        text = with_symptom(f"{self.stall[1]} (limit: {select_stall_limit(self.max_stall):g} s)", "write stall")
         return give_verdict(RunFindings(leftovers=(text,)))
 
     def summary(self, case: Case) -> RunSummary:

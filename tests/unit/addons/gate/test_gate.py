@@ -234,7 +234,7 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     line = caught.failures[0].line
     assert f"change.md:{line}: unsafe: P2: nb" in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
-    first = list(format_annotations(both))[len(caught.root_cause_findings)]
+    first = next(format_annotations(both))
     assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P2: nb")
     assert "%0A" in first
     assert "\n" not in first

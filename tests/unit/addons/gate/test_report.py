@@ -15,7 +15,6 @@ from harness.addons.gate.engine import gate_plan
 from harness.addons.gate.report.github import format_annotations
 from harness.addons.gate.report.junit import format_junit
 from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report
 from harness.addons.gate.result import GateResult
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.subject import subjects_from_file
@@ -80,8 +79,8 @@ def test_sarif_location_is_uri_reference(failed: GateResult, path: str, uri: str
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == uri
 
 
-def test_fault_free_stage_is_marked_incomplete_if_gate_stops_after_first_run(failed: GateResult) -> None:
-    assert [(stage.total_runs, stage.is_complete) for stage in failed.stages if stage.name == "calm"] == [(1, False)]
+def test_fault_free_stage_is_marked_incomplete_if_gate_stops_after_first_runs(failed: GateResult) -> None:
+    assert [(stage.total_runs, stage.is_complete) for stage in failed.stages if stage.name == "calm"] == [(2, False)]
 
 
 def test_failure_not_confirmed_on_real_servers_is_shown_as_undecided(failed: GateResult) -> None:
@@ -97,7 +96,7 @@ def test_failure_not_confirmed_on_real_servers_is_shown_as_undecided(failed: Gat
 
 
 @pytest.mark.slow
-def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> None:
+def test_report_lists_failed_run_first_and_uses_addresses_from_runbook() -> None:
     nodes = (("db-a", "10.0.0.1"), ("db-b", "10.0.0.2"), ("db-c", "10.0.0.3"))
     with closing(create_cluster("sim", ClusterSpec(spares=0, nodes=nodes))) as lab:
         view = lab.view()
@@ -106,11 +105,9 @@ def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> No
     document = "".join(section for section in sections if not re.match(r"## \d+\. remove \S+ from sb", section))
     result = gate_plan(subjects_from_file(document.encode(), "plan.md")[0], SINGLE_RUN)
 
-    cause, symptom, *others = format_annotations([result])
-    assert "title=ovnswap gate%3A ONE-DATABASE::" in cause
-    assert "ONE-DATABASE" in format_gate_report([result])[3]
+    symptom, *others = format_annotations([result])
+    assert any(line.startswith("::warning") and "ONE-DATABASE" in line for line in others)
     failure = result.failures[0]
-    assert failure.line == result.root_cause_findings[0].line
     assert failure.simulated_recording is not None
     stopped_at = next(step.number for step in failure.simulated_recording.steps if step.outcome == "failed")
     assert stopped_at > 1
@@ -118,7 +115,7 @@ def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> No
     assert (step.number, step.file) == (stopped_at, "plan.md")
     assert 0 < step.line <= document.count("\n")
     assert f"step {stopped_at} " in failure.shortest_run.reasons[0]
-    messages = "".join([cause, symptom.partition("replay: ")[0], *others])
+    messages = "".join([symptom.partition("replay: ")[0], *others])
     assert "10.0.0.2" in failure.shortest_run.reasons[0]
     assert "172.18." not in messages
     assert {lane.node for lane in failure.simulated_recording.server_timelines} == {"10.0.0.1", "db-b", "10.0.0.3"}

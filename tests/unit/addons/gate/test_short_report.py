@@ -10,18 +10,14 @@ import pytest
 from harness.addons.gate._selection import CaseSelection, Shard
 from harness.addons.gate.report.page import gate_page
 from harness.addons.gate.report.text import format_gate_report
-from harness.addons.gate.result import GateMetrics, GateResult, StageResult, group_failures
+from harness.addons.gate.result import GateMetrics, GateResult, StageResult
 from harness.addons.gate.subject import built_in_subjects
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.addons.runbooks.lint.rules import NO_BACKUP
 from harness.procedures import guarded, steps
-from harness.procedures.request import PlanRequest
 from harness.rehearsal._skipped_handovers import SkippedHandovers
-from harness.rehearsal.case import Case
-from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
 from tests.support.cli import OLD_NODE, ovnswap
-from tests.support.gate import succeed
 from tests.support.messages import labeled
 
 SUBJECT = replace(built_in_subjects("guarded:remove")[0], accept_stall=True)
@@ -74,28 +70,6 @@ def test_lint_failure_comes_last_and_does_not_count_runs() -> None:
     header, _, body = render(gate_page([failed])).partition("</header>")
     assert cause in header
     assert ["100.0 %" in text for text in (body, render(gate_page([PASS])))] == [False, True]
-
-
-@pytest.mark.parametrize(
-    ("failed", "passed", "is_named"),
-    [
-        (["v1.13.15", "v1.15.9"], ["v1.16.2"], True),
-        (["v1.13.15", "v1.15.9"], [], False),
-        (["v1.16.2"], ["v1.13.15", "v1.16.2"], False),
-    ],
-)
-def test_verdict_names_releases_only_if_failure_depends_on_them(failed, passed, is_named) -> None:
-    variant, good = SUBJECT.select_clusters()[0], succeed(Case(PlanRequest("guarded", "remove", "old")))
-    bad = replace(good, verdict=Verdict.STUCK, reasons=("P8: a member is missing",))
-    runs = [
-        ("calm", replace(variant, versions=replace(variant.versions, kube_ovn=release)), summary)
-        for releases, summary in ((failed, bad), (passed, good))
-        for release in releases
-    ]
-    verdict = format_briefly(replace(PASS, failures=tuple(group_failures(runs)), tested_releases=(*failed, *passed)))[
-        -3
-    ]
-    assert (", ".join(failed) in verdict, "--kube-ovn" in verdict) == (is_named, is_named)
 
 
 @pytest.mark.slow

@@ -97,7 +97,7 @@ def test_exempt_run_does_not_exempt_runs_with_same_failure() -> None:
 def test_reports_count_exempt_runs_separately() -> None:
     result = run_gate(stall_at_first_steps, find_exemption=lambda *_: "why")
     assert (result.verdict, result.metrics.pass_percent) == (PASSED, 100.0)
-    assert numbers_in(verdict_line(result)) == [ALL_RUNS - 4, 4]
+    assert numbers_in(verdict_line(result))[:2] == [ALL_RUNS - 4, 4]
     (data,) = gate_data([result])["subjects"]
     assert (data["exemptRuns"], sum(stage["bad"] for stage in data["stages"])) == (4, 0)
     junit = "".join(ElementTree.fromstring(format_junit([result])).itertext())

@@ -1,0 +1,198 @@
+"""Read ovnswap.toml, in which a team states its cluster, and the arguments, size and stubs of each procedure."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import tomllib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from harness.addons.runbooks._stub_rules import parse_stubs
+from harness.errors import BadInput
+from harness.util.terminal_text import decode_lenient
+
+CONFIG_FILE = "ovnswap.toml"
+MAX_CONFIG_BYTES = 1 << 20
+MAX_MEMBERS = 9
+MAX_STALL_LIMIT = 3600
+_FORMAT = 1
+_TEMPLATE = f"""\
+# ovnswap gate and ci/gate.sh test your procedures on this cluster. Their options override this file.
+version = {_FORMAT}
+
+[cluster]
+# kube-ovn = "v1.16.2"
+# kubernetes = "1.34"
+# members = 3
+
+# Or copy your cluster's releases and nodes from the output of: ovnswap collect | sh >cluster.txt
+# file = "cluster.txt"
+
+# The longest write stall that you accept without a fault, in seconds.
+# max-stall = 30
+
+# Add a table for each procedure that needs arguments, stubs or another initial size.
+# [procedures."runbooks/replace.sh"]
+# arguments = ["cp3", "cp4"]
+# stubs = ["amtool=silence-1"]
+# members = 5
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """The table ``[cluster]``, or the table of one procedure. Each field is a key, with ``-`` instead of ``_``."""
+
+    kube_ovn: str | None = None
+    kubernetes: str | None = None
+    ovs: str | None = None
+    file: str | None = None
+    members: int | None = None
+    max_stall: float | None = None
+    arguments: tuple[str, ...] = ()
+    stubs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class GateConfig:
+    """The content of the file at ``path``. Without a file, nothing is stated."""
+
+    path: Path | None = None
+    cluster: Statement = Statement()
+    procedures: Mapping[str, Statement] = field(default_factory=dict)
+
+    def locate(self, name: str) -> str:
+        """Return the path of a file that the configuration names, relative to the current directory."""
+        return os.path.relpath(self.path.parent / name) if self.path is not None else name
+
+    def find_procedure(self, name: str) -> Statement:
+        """Return the statement for an argument of the gate, which is a file or the name of a procedure."""
+        for key, statement in self.procedures.items():
+            is_same_file = os.path.realpath(self.locate(key)) == os.path.realpath(name)
+            if is_same_file or (key == name and _is_procedure_name(key)):
+                return statement
+        return Statement()
+
+    def list_missing_files(self) -> list[str]:
+        """Return the procedures whose files do not exist. A misspelled name would otherwise go unnoticed."""
+        return [key for key in self.procedures if not _is_procedure_name(key) and not os.path.exists(self.locate(key))]
+
+
+def _is_procedure_name(key: str) -> bool:
+    return re.fullmatch(r"[\w.]+:\w+|guarded|documented", key) is not None
+
+
+def find_config(directory: Path) -> Path | None:
+    """Return the configuration in ``directory`` or the nearest parent, without leaving its Git repository."""
+    parents = [directory, *directory.parents]
+    root = next((index for index, parent in enumerate(parents) if os.path.exists(parent / ".git")), 0)
+    return next((parent / CONFIG_FILE for parent in parents[: root + 1] if os.path.lexists(parent / CONFIG_FILE)), None)
+
+
+def load_config(path: Path) -> GateConfig:
+    """Read and validate the configuration. Raise :class:`BadInput` if it is unreadable or invalid."""
+    name = os.path.relpath(path)
+    document = _read_toml(path, name)
+    if (version := document.pop("version", _FORMAT)) != _FORMAT:
+        raise BadInput(f"{name}: unsupported version {version!r}", todo=f"upgrade ovnswap, or set version = {_FORMAT}")
+    tables = dict(_validate(document, {"cluster": _TABLE, "procedures": _TABLE}, name))
+    cluster = _parse_statement(tables.get("cluster", {}), _CLUSTER_KEYS, f"{name}: [cluster]")
+    if cluster.file is not None and cluster.members is not None:
+        raise BadInput(f"{name}: [cluster] has both file and members", why="the file has the size", todo="remove one")
+    procedures = {}
+    for key, table in tables.get("procedures", {}).items():
+        where = f'{name}: [procedures."{key}"]'
+        if not isinstance(table, dict) or "\0" in key:
+            raise BadInput(f"{where} is not a valid table", todo=_QUOTE_ADVICE)
+        procedures[key] = _parse_statement(table, _PROCEDURE_KEYS, where)
+    return GateConfig(path, cluster, procedures)
+
+
+def format_config(cluster: Mapping[str, str | int | None]) -> str:
+    """Return the text of a new file. A key of ``cluster`` whose value is None stays a comment with an example."""
+    text = _TEMPLATE
+    stated = {key: value for key, value in cluster.items() if value is not None}
+    for key, value in _validate(stated, _CLUSTER_KEYS, "options"):
+        example = next(line for line in _TEMPLATE.splitlines() if line.startswith(f"# {key} ="))
+        text = text.replace(example, f"{key} = {json.dumps(value)}", 1)
+    return text
+
+
+def _read_toml(path: Path, name: str) -> dict[str, Any]:
+    try:
+        with path.open("rb") as file:
+            content = file.read(MAX_CONFIG_BYTES + 1)
+    except OSError as error:
+        raise BadInput(f"cannot read {name}: {error.strerror}", todo="check the path and its permissions") from None
+    if len(content) > MAX_CONFIG_BYTES:
+        raise BadInput(f"{name} is larger than {MAX_CONFIG_BYTES >> 20} MiB", todo="check that it is the right file")
+    try:
+        return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_lenient(content)))
+    except (ValueError, RecursionError) as error:
+        raise BadInput(f"{name} is not valid TOML", why=str(error)[:200], todo="correct the file") from None
+
+
+def _parse_statement(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], where: str) -> Statement:
+    values: dict[str, Any] = {}
+    for key, value in _validate(table, keys, where):
+        values[key.replace("-", "_")] = tuple(value) if isinstance(value, list) else value
+    statement = Statement(**values)
+    try:
+        parse_stubs(statement.stubs)
+    except BadInput as error:
+        raise BadInput(f"{where}: {error.seen}", why=error.why, todo=error.todo) from None
+    return statement
+
+
+def _validate(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], where: str) -> Iterator[tuple[str, Any]]:
+    for key, value in table.items():
+        if key not in keys:
+            # TOML reads the dots of an unquoted file name as nested tables.
+            is_split_name = isinstance(value, dict) and keys is _PROCEDURE_KEYS
+            raise BadInput(
+                f"{where}: unknown key {key!r}", todo=_QUOTE_ADVICE if is_split_name else f"use {', '.join(keys)}"
+            )
+        if not keys[key].is_valid(value):
+            raise BadInput(f"{where}: invalid value for {key}: {value!r:.80}", todo=f"use {keys[key].expected}")
+        yield key, value
+
+
+@dataclass(frozen=True, slots=True)
+class _ValueRule:
+    expected: str
+    is_valid: Callable[[Any], bool]
+
+
+def _match_text(pattern: str) -> Callable[[Any], bool]:
+    return lambda value: isinstance(value, str) and re.fullmatch(pattern, value) is not None
+
+
+_QUOTE_ADVICE = 'put the name in quotes, as in [procedures."runbooks/replace.sh"]'
+_TABLE = _ValueRule("a table", lambda value: isinstance(value, dict))
+_STRINGS = _ValueRule(
+    'a list of strings, such as ["a", "b"]',
+    lambda value: isinstance(value, list) and all(map(_match_text(r"[^\0]*"), value)),
+)
+_SHARED_KEYS = {
+    "members": _ValueRule(
+        f"a number from 1 to {MAX_MEMBERS}", lambda value: type(value) is int and 1 <= value <= MAX_MEMBERS
+    ),
+    "max-stall": _ValueRule(
+        f"a number of seconds from 1 to {MAX_STALL_LIMIT}",
+        lambda value: type(value) in (int, float) and 1 <= value <= MAX_STALL_LIMIT,
+    ),
+}
+_CLUSTER_KEYS = {
+    "kube-ovn": _ValueRule(
+        'a quoted release, such as "v1.16.2"', _match_text(r"v?1\.[0-9]+\.[0-9]+[-+.a-z0-9]*|master")
+    ),
+    "kubernetes": _ValueRule('a quoted release, such as "1.34"', _match_text(r"v?1\.[0-9]{1,3}(\.[-+.a-z0-9]*)?")),
+    "ovs": _ValueRule('a quoted release, such as "3.5.4"', _match_text(r"[0-9]+(\.[0-9]+){1,2}|newest")),
+    "file": _ValueRule("the quoted path of a file from ovnswap collect", _match_text(r"[^\0]+")),
+    **_SHARED_KEYS,
+}
+_PROCEDURE_KEYS = {"arguments": _STRINGS, "stubs": _STRINGS, **_SHARED_KEYS}
