@@ -40,6 +40,8 @@ class ChangeLog:
         self.failed_calls = 0
         self.missing_programs: dict[str, None] = {}
         """The programs that the script called, but that the lab could not run."""
+        self.notes: dict[str, None] = {}
+        """Remarks about the run that do not affect its verdict, such as a skipped Ansible play."""
         self.plan_executor: LabExecutor | None = None
         """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
         self.stopped_request: PlanRequest | None = None

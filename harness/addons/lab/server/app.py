@@ -185,18 +185,23 @@ class ApiServer(ChangeLog):
         - ``sleep SECONDS`` and ``limit SECONDS`` get a reply after that many simulated seconds.
         - ``kubectl COUNT LINE...`` is followed by COUNT NUL-terminated arguments, and gets kubectl's result.
         - ``call COUNT LINE...``, ``lacking COUNT LINE...`` and ``now 0`` immediately get the current time.
+        - ``unsupported COUNT LINE...`` is like ``lacking``, but for an operation that a stub cannot replace.
+        - ``note 1`` is followed by a NUL-terminated remark for the report, and also gets the current time.
         """
         disconnect_errors = ConnectionError, ValueError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*disconnect_errors):
             verb, number, *lines = (await reader.readline()).decode().split()
-            if verb in ("kubectl", "call", "lacking"):
+            if verb in ("kubectl", "call", "lacking", "unsupported", "note"):
                 args = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
-                if lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
+                if verb == "note":
+                    self.notes |= dict.fromkeys(args)
+                elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
             if verb == "lacking":
                 self.missing_programs |= dict.fromkeys(strip_wrappers(args)[:1])
+            if verb in ("lacking", "unsupported"):
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
-            if verb in ("call", "now", "lacking"):
+            if verb in ("call", "now", "lacking", "unsupported", "note"):
                 writer.write(f"{self.clock.now():.3f}\n".encode())
                 await writer.drain()
                 return
