@@ -45,9 +45,8 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
-from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, lint
 from harness.cluster import Versions
-from harness.cluster._explanation import Explanation
+from harness.cluster._explanation import Explanation, StepReference
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time
@@ -436,29 +435,23 @@ class StageRunner:
 def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
     """Return the line of the plan file to which ``failure`` is attributed, or 0 if the plan has no file.
 
-    If a run got stuck after a fault, this is the line of the last step that ran. Otherwise, the steps before the
-    failure are considered. In a fault-free run, the first one that lint identifies as a root cause is preferred. The
-    default is the last one that changed the cluster.
+    This is the step that the explanation names as the cause, or else the last change among its events. The default is
+    the last change before the failure. A wait is blamed only if the plan had changed nothing.
     """
     if not subject.file:
         return 0
-    when = find_violation_time(failure.shortest_run.reasons[0])
-    events = (find_tag(message, StepEvent) for at, message in failure.shortest_run.story if when is None or at <= when)
-    procedure, view = subject.to_runbook(failure.variant)
-    steps = [
-        procedure.steps[event.number - 1]
-        for event in events
-        if event is not None and event.number <= len(procedure.steps)
-    ]
-    if failure.shortest_run.case.hits and failure.verdict is not Verdict.UNSAFE:
-        return steps[-1].line if steps else subject.line  # The step at which the run got stuck.
-    causes = [
-        finding.line
-        for finding in lint(procedure, view)
-        if finding.rule in ROOT_CAUSE_RULES and not failure.shortest_run.case.hits
-    ]
-    changes = [written.line for written in steps if not written.step.read_only]
-    return next((written.line for written in steps if written.line in causes), changes[-1] if changes else subject.line)
+    run, written_steps = failure.shortest_run, subject.to_runbook(failure.variant)[0].steps
+    explanation = run.explanation or Explanation()
+    changes = (find_tag(message, StepReference) for _, message in reversed(explanation.events))
+    for step in filter(None, (explanation.causing_step, *changes)):
+        # A rerun may use the steps of the built-in procedure, which the file does not have.
+        if step.number <= len(written_steps) and written_steps[step.number - 1].step.title == step.title:
+            return written_steps[step.number - 1].line
+    when = find_violation_time(run.reasons[0])
+    events = (find_tag(message, StepEvent) for at, message in run.story if when is None or at <= when)
+    started = [written_steps[event.number - 1] for event in events if event and event.number <= len(written_steps)]
+    candidates = [written for written in started if not written.step.read_only] or started
+    return candidates[-1].line if candidates else subject.line
 
 
 def replay_on_real_servers(failure: FailureMode, settings: GateSettings, case: Case) -> FailureMode:

@@ -76,8 +76,8 @@ FAULTS = tuple(name for name, fault in fault_catalogue.FAULTS.items() if not (fa
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
 
 NO_PROGRAM = re.compile(
-    r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|no hosts matched|Could not find or access"
-    r"|Error: open |: line \d+: .*: No such file or directory).*"
+    r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|Error: open "
+    r"|: line \d+: .*: No such file or directory).*"
 )
 NOT_INSTALLED = re.compile(r"(?m)^(?:/script/|\S*bash: line \d+: ).*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
@@ -325,15 +325,14 @@ def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
     """Raise :class:`BadInput` if the program needs a program, file or object that the lab does not have.
 
     Programs and files are detected from the error messages in the output of the fault-free run ``calm``. An object is
-    missing if the lab never had it, unless the program suppresses that error because the object is optional.
+    missing if the lab never had it, unless the program suppresses that error because the object is optional. An error
+    cannot explain damage that preceded it, so it does not invalidate such a run.
     """
-    missing = (NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.has_harmed_cluster else MISSING_DEPENDENCY).search(
-        calm.output
-    )
-    # A missing manifest file can explain an incomplete change, because applying it might have finished the change. It
-    # cannot explain the loss of quorum or data.
-    if not (missing or calm.has_lost_quorum or calm.judged.end.lost):
-        missing = NO_MANIFEST.search(calm.output)
+    output = calm.output
+    if calm.has_harmed_cluster and calm.output_before_damage is not None:
+        output = calm.output_before_damage
+    pattern = NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.has_harmed_cluster else MISSING_DEPENDENCY
+    missing = pattern.search(output) or NO_MANIFEST.search(output)
     errors = [missing[0].strip()] if missing else []
     if not (calm.refused or calm.has_harmed_cluster):
         errors += [error for error in calm.unknown_objects if error in calm.output]
@@ -775,24 +774,14 @@ def find_causing_change(
 ) -> RecordedRequest | None:
     """Return the cluster change that caused the fault-free run ``ran`` to fail, or None if there is no candidate.
 
-    Prefer a kick that matches no server, then the first mistake that lint detects. Otherwise, start from the last
-    change before the failure. If quorum was lost, an earlier change may be the real cause. The callback ``again`` then
-    reruns the program, stopping one script line earlier each time, up to three times. The result is the earliest change
-    after which quorum is still lost.
+    The run's events usually show that change. If they do not, and quorum was lost, the callback ``again`` reruns the
+    program on the cluster ``spec``, stopping one script line earlier each time, up to three times. The result is the
+    earliest change after which quorum is still lost. ``subject`` is not used.
     """
-    blamed, procedure = ran.suspect_change, runbook_from_run(subject, ran)
-    if blamed is None or ran.has_given_up or not ran.has_harmed_cluster:
+    blame, blamed = ran.blame, ran.suspect_change
+    if blame is None or blame.is_traced or blamed is None or not ran.has_lost_quorum:
         return blamed
-    if ran.mistake and ran.mistake.change == blamed.number:
-        return blamed
-    kicked = {number for number, step in ran.made if isinstance(step, steps.Kick)}
-    kicks = (change for change in ran.changes[: blamed.number or None] if "cluster/kick" in change.what)
-    if len(kicked) < 2 and (unmatched_kick := next((change for change in kicks if change.number not in kicked), None)):
-        return unmatched_kick
-    mistakes = [finding.line for finding in _lint_changes(procedure, ran) if finding.rule in ROOT_CAUSE_RULES]
-    if earlier := [number for number in mistakes if number <= (blamed.number or len(ran.changes))]:
-        return ran.changes[min(earlier) - 1]
-    for _ in range(3 if ran.has_lost_quorum else 0):
+    for _ in range(3):
         before = [
             change
             for change in ran.changes[: blamed.number]

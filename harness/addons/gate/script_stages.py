@@ -26,7 +26,7 @@ from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._predictions import downgrade_predictions
 from harness.addons.gate._script_baseline import ProgramBaseline
 from harness.addons.gate._script_controls import ScriptExemptions
-from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
+from harness.addons.gate._script_explanation import explain_script_failure
 from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._script_summary import summarize_script_run
 from harness.addons.gate._step_changes import StepChanges
@@ -405,8 +405,6 @@ class _ScriptRunner:
         change = (
             result.suspect_change if case.hits else find_causing_change(self._subject, case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
-        summary = replace(
-            failure.shortest_run, explanation=explain_script_quorum_loss(result) or explain_script_stall(result)
-        )
+        summary = replace(failure.shortest_run, explanation=explain_script_failure(result))
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)
         return replace(failure, shortest_run=summary, line=change.line, file=change.file, simulated_recording=recording)

@@ -8,16 +8,18 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster._pod_stops import PodStop, StopReason, read_pod_stops
 from harness.cluster._quorum import QuorumSample
-from harness.cluster.faults import CLEARING_FAULTS, FaultKind
+from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultKind
 from harness.cluster.names import CONTROLLER
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
+from harness.invariants.actions import STOP_SERVERS
 from harness.invariants.procedure import kicked_host
 from harness.runner._explain import remedies
 from harness.runner._explain.remedies import Remedy
 from harness.runner._explain.stalls import Stall
 from harness.runner._explain.trace import Change, RunTrace, Stop
 from harness.util.phrases import count_noun
+from harness.util.tagged_text import tag
 
 Event = tuple[float, str]
 
@@ -51,10 +53,19 @@ class Cause:
 
 
 class CauseFinder:
-    """The evidence of one finished run. ``samples`` are its changes of quorum, and ``view`` provides the node names."""
+    """The evidence of one finished run. ``samples`` are its changes of quorum, and ``view`` provides the node names.
+
+    ``is_injected`` selects the faults of the test, because a lab also simulates a script's own reboot as a fault.
+    """
 
     def __init__(
-        self, lab: LabExecutor, trace: RunTrace, samples: Sequence[QuorumSample], view: ClusterView | None
+        self,
+        lab: LabExecutor,
+        trace: RunTrace,
+        samples: Sequence[QuorumSample],
+        view: ClusterView | None,
+        *,
+        is_injected: Callable[[Fault], bool] = lambda _fault: True,
     ) -> None:
         self._changes = trace.changes
         self._started = trace.started
@@ -67,7 +78,9 @@ class CauseFinder:
         self._names = {node.address: node.name for known in views if known is not None for node in known.nodes}
         fired = lab.fired() if Capability.FAULTS in lab.capabilities else ()
         self._faults = [
-            (at, fault) for at, fault, had_effect in fired if had_effect and fault.kind not in _HARMLESS_FAULTS
+            (at, fault)
+            for at, fault, had_effect in fired
+            if had_effect and fault.kind not in _HARMLESS_FAULTS and is_injected(fault)
         ]
 
     # -- Queries --
@@ -83,7 +96,7 @@ class CauseFinder:
 
     def list_recent_changes(self, until: float, count: int) -> list[Event]:
         """Return the last ``count`` changes that affect the servers, their nodes or their files."""
-        relevant = [change for change in self._changes if change.action.at <= until and _is_disruptive(change.action)]
+        relevant = [change for change in self._changes if change.action.at <= until and is_disruptive(change.action)]
         latest = {str(change.action): change for change in relevant}  # Show a repeated change only once.
         return [self.describe(change) for change in relevant if latest[str(change.action)] is change][-count:]
 
@@ -92,7 +105,8 @@ class CauseFinder:
         actor = f"step {change.step.number}" if change.step is not None else action.actor
         if change.step is not None and change.step.attempt:
             actor += f" of attempt {change.step.attempt + 1}"
-        return action.at, f"{actor} {self._describe_action(action)}"
+        text = f"{actor} {self._describe_action(action)}"
+        return action.at, text if change.step is None else tag(text, change.step.reference)
 
     def _describe_action(self, action: OperatorAction) -> str:
         first = str(action.arguments[0]) if action.arguments else ""
@@ -395,7 +409,7 @@ def _is_kick_of(action: OperatorAction, host: str) -> bool:
 
 
 def _damages_node(action: OperatorAction, node: str) -> bool:
-    methods = ("remove_directory", "set_aside", "stop_machine", "delete_node")
+    methods = ("remove_directory", "set_aside", "stop_machine", "delete_node", STOP_SERVERS)
     return action.what in methods and action.arguments[0] == node
 
 
@@ -408,8 +422,15 @@ def _deletes_pod_on(action: OperatorAction, node: str) -> bool:
     return _is_central(action, "delete_pods") or (action.what == "delete_pod" and _node_of_deleted_pod(action) == node)
 
 
-def _is_disruptive(action: OperatorAction) -> bool:
+def concerns_node(action: OperatorAction, node: str, host: str) -> bool:
+    """Return whether ``action`` changes the label, files, pod or membership of ``node``, whose address is ``host``."""
+    is_label = action.what == "label_node" and action.arguments[0] == node
+    return is_label or _damages_node(action, node) or _deletes_pod_on(action, node) or _is_kick_of(action, host)
+
+
+def is_disruptive(action: OperatorAction) -> bool:
+    """Return whether ``action`` affects a server, its node or its files."""
     if action.what == "delete_pod":
         return _node_of_deleted_pod(action) is not None
-    methods = ("kick", "remove_directory", "set_aside", "found_cluster", "stop_machine", "delete_node")
+    methods = ("kick", "remove_directory", "set_aside", "found_cluster", "stop_machine", "delete_node", STOP_SERVERS)
     return action.what in (*methods, "label_node") or _can_replace_pods(action) or _is_central(action, "delete_pods")

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from harness.invariants.actions import STOP_SERVERS
+
 
 class Remedy(NamedTuple):
     """A fix, and the step classes with which a Python procedure can apply it.
@@ -78,6 +80,22 @@ MOVE_NB_LEADER = Remedy(
     "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
     "cluster/failure-test transfer-leadership whenever it is the leader of nb"
 )
+CHECK_KICK = Remedy("look up the departing member's ID in each database, and kick that ID until it is gone")
+RESTART_OR_KICK = Remedy(
+    "bring each stopped member back (start and uncordon its node, and keep its files), or kick it from nb and sb"
+)
+REJOIN_WITHOUT_FILES = Remedy(
+    "a node can join only if NODE_IPS lists it, its old servers were kicked, and its old nb and sb files were deleted "
+    "before its pod starts"
+)
+FINISH_REMOVAL = Remedy(
+    "after the kick, remove the node's label, scale down and remove its address from NODE_IPS. To let it rejoin "
+    "instead, delete its nb and sb files and then its pod"
+)
+KEEP_ROWS = Remedy(
+    "keep the members' database files, and keep a running member first in NODE_IPS whenever a pod starts"
+)
+CHECK_END_STATE = Remedy("end with ovnswap status, and add the commands that fix the problems that it reports")
 
 _ADDITION_ORDER = (
     "pause the rollout, label the node, scale up, wait for the new pod, set NODE_IPS, update the clients, and then "
@@ -101,6 +119,7 @@ BY_METHOD = {
     "resume": ROLL_ONE_POD,
     "delete_pod": DELETE_ONE_POD,
     "delete_pods": Remedy("never delete all ovn-central pods together; replace them one at a time", "RollNextPod"),
+    STOP_SERVERS: CHECK_BEFORE_STOP,
     "scale": SCALE_IN,
     "kick": KICK_WHILE_DOWN,
     "remove_directory": DELETE_FILES_LAST,

@@ -7,7 +7,7 @@ import pytest
 
 from bench.pairs import PAIRS_DIR
 from harness import executors
-from harness.addons.gate._script_explanation import explain_script_quorum_loss, explain_script_stall
+from harness.addons.gate._script_explanation import explain_script_failure
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.gate.subject import subjects_from_file
 from harness.addons.runbooks.execution.program import infer_program_cluster
@@ -94,10 +94,9 @@ def test_operator_stops_at_check_if_member_was_down_from_start(tmp_path, way, do
     assert len(run_script(path, replace(SPEC, down=down), way=way, node=NODES[2]).changes) == changes
 
 
-def test_check_before_stop_is_suggested_only_if_script_stopped_member(tmp_path):
+def test_check_before_stop_is_suggested_if_script_stopped_member(tmp_path):
     run = run_with_lost_node(tmp_path, DELETE, NODES[2])
-    assert explain_script_quorum_loss(run).fix == CHECK_BEFORE_STOP.text
-    assert explain_script_quorum_loss(replace(run, stopped_nodes=(), pod_stops=())).fix == ""
+    assert explain_script_failure(run).fix == CHECK_BEFORE_STOP.text
 
 
 @pytest.mark.slow
@@ -130,8 +129,9 @@ def test_following_fix_removes_stall_of_old_northd(tmp_path):
 
     careless = correct.replace("$appctl cluster/failure-test transfer-leadership", "true")
     seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).stall)
-    assert "cluster/failure-test transfer-leadership" in explain_script_stall(stalled).fix
-    assert explain_script_stall(replace(stalled, pod_stops=())) is None
+    assert "cluster/failure-test transfer-leadership" in explain_script_failure(stalled).fix
+    assert stalled.suspect_change in stalled.changes
+    assert explain_script_failure(replace(stalled, pod_stops=())).fix == ""
     assert run(correct, seed).verdict[1] == ()
 
 

@@ -91,7 +91,7 @@ def test_fault_that_scripts_do_not_support_is_rejected(tmp_path) -> None:
 
 
 def test_script_that_gives_up_is_explained_by_its_line_and_output(tmp_path) -> None:
-    unfinished = f"{KUBECTL} set env deployment/kube-ovn-controller OVN_DB_IPS={','.join(SPEC.addresses())},172.18.0.99"
+    unfinished = f"{KUBECTL} set env deployment/kube-ovn-controller OVN_DB_IPS={','.join(SPEC.addresses()[:2])}"
     result = run(tmp_path, f"{unfinished}\nkubectl get node | grep -q spare || {{ echo no spare found; exit 4; }}")
     assert mentions(result.failures[0], "code 4", "no spare found")
     assert result.line == 3

@@ -2,4 +2,5 @@
 
 Start with ``script_run.py``, which performs one run and injects its faults. ``program.py`` describes the program to
 run. ``observed_steps.py`` converts the observed changes to steps, so that lint rules apply to programs in any language.
+``_attribution.py`` finds the change that caused a failure.
 """

@@ -16,6 +16,7 @@ from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants.actions import OPERATOR, STOP_SERVERS, OperatorAction
 from harness.invariants.procedure import KickConfirmed
+from harness.runner._explain.trace import RunTrace
 from harness.runner.session import Observer
 
 Change = tuple[str, tuple[object, ...]]
@@ -40,6 +41,9 @@ class ActionReporter:
 
     def __init__(self, cluster: SimulatedExecutor, observer: Observer) -> None:
         self._cluster, self._observer = cluster, observer
+        self._trace = observer.trace = RunTrace(started=0.0)  # Include the faults before the program's start.
+        self.request_numbers: dict[int, int] = {}
+        """The number of the request that made each action, by the action's index in the observer's trace."""
         self.stopped_nodes: list[str] = []
         self.has_stopped_machine = False
         self._open: dict[int, tuple[RecordedRequest, str, _State]] = {}
@@ -61,6 +65,12 @@ class ActionReporter:
     def finish(self, request: RecordedRequest) -> None:
         if request.number in self._open:
             self._report(*self._open.pop(request.number))
+        self._assign_actions(request)  # A plan reports its own actions.
+
+    def _assign_actions(self, request: RecordedRequest) -> None:
+        """Record that ``request`` made the actions that were traced since the last call."""
+        for index in range(len(self.request_numbers), len(self._trace.changes)):
+            self.request_numbers[index] = request.number
 
     def _read_state(self, node: str) -> _State:
         machine = self._cluster.machines.find_by_name(node)
@@ -83,13 +93,21 @@ class ActionReporter:
             changes = [*_diff_nodes(before.view, after.view), *_diff_workloads(before, after)]
         for name, arguments in changes:
             action = OperatorAction(before.at, OPERATOR, name, arguments, before.view)
+            earlier_violations = len(self._observer.monitor.violations)
             self._observer.monitor.act(action)
+            self._trace.record_change(action, self._observer.monitor.violations[earlier_violations:])
+            self._assign_actions(request)
             if name == STOP_SERVERS:
                 self.stopped_nodes.append(node)
             elif name == "delete_pod":
                 self.stopped_nodes += [pod.node for pod in before.view.pods if pod.name == arguments[0] and pod.node]
             elif name == "kick":
                 self._observer.monitor.record_response(action, KICK_ACCEPTED_PREFIXES[0])
+        # The lab runs helm like a command on a node. The properties only check its result, but it can be the cause.
+        if request.what.startswith(f"exec in {request.exec_target}: helm "):
+            for name, arguments in _diff_specs(before.view, after.view):
+                self._trace.record_change(OperatorAction(before.at, OPERATOR, name, arguments, before.view), ())
+            self._assign_actions(request)
         return after
 
 

@@ -33,6 +33,9 @@ from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import installs_database_file
 from harness.addons.runbooks.execution._actions import ActionReporter
+from harness.addons.runbooks.execution._attribution import Blame, attribute_failure, attribute_stall
+from harness.addons.runbooks.execution._evidence import ScriptEvidence
+from harness.addons.runbooks.execution._evidence import describe_change as describe_change  # noqa: PLC0414
 from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT, PlanExecutor, resume_stopped_change
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
@@ -45,7 +48,7 @@ from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._pod_stops import PodStop, StopReason
+from harness.cluster._pod_stops import PodStop
 from harness.cluster._symptom import Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
@@ -55,9 +58,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.invariants import NoLostWrite, Violation
+from harness.invariants import Grade, NoLostWrite, Violation
 from harness.invariants._damage import Damage, rate_damage
-from harness.invariants.base import find_invariant_id
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.steps import Step
 from harness.rehearsal._old_files import faulty_nodes
@@ -73,6 +75,7 @@ from harness.rehearsal.verdict import (
     give_verdict,
     is_safety_violation,
 )
+from harness.runner._explain.stalls import find_longest_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
@@ -110,9 +113,7 @@ _WRITES_DATABASE_FILE = re.compile(r"""ovn[ns]b_db\.db['"]?$|\bof=\S*ovn[ns]b_db
 """A command whose destination is a database file, such as rsync or dd."""
 MAX_QUOTED_OUTPUT = 200
 """The maximum number of characters of a script's output that a failure message quotes."""
-_ACTION_RULES = ("P1", "P3", "P4", "P5", "P15")
-"""The properties that one change violates, at the moment when it is made."""
-_MEMBERSHIP_RULES = (*_ACTION_RULES, "P2", "P6")
+_MEMBERSHIP_RULES = ("P1", "P2", "P3", "P4", "P5", "P6", "P15")
 """The properties that protect the running members of a database. They do not apply while it is rebuilt."""
 
 
@@ -139,10 +140,10 @@ class ScriptRun:
     refused: tuple[UnsupportedCommand, ...] = ()
     """The commands that the lab could not execute."""
     misled: float = math.inf
-    """The time at which the lab first refused an unsupported command whose result mattered, or infinity.
+    """The time at which the lab first refused an unsupported command that mattered, or infinity.
 
-    From then on, the script may behave differently than on a real cluster. Only failures before this time count against
-    the script.
+    A command matters if it may change the cluster or if the script uses its result. From then on, the script or the
+    cluster may behave differently than in production. Only failures before this time count against the script.
     """
     calls: tuple[RecordedRequest, ...] = ()
     """The distinct kubectl and ssh calls. ``last_call`` is the most recent one."""
@@ -175,11 +176,20 @@ class ScriptRun:
     """The programs that the script called, but that the lab could not run."""
     has_stopped_machine: bool = False
     """Whether one of the script's commands rebooted or powered off a node."""
+    evidence: ScriptEvidence | None = field(default=None, repr=False, compare=False)
+    """The events from which a failure is attributed. It is large, so a healthy run with a fault does not keep it."""
+    output_before_damage: str | None = None
+    """The output up to the last change before a safety violation. None if there was no violation, or with a fault."""
 
     @property
     def failures(self) -> tuple[str, ...]:
         """The failures of the run: the cause if it is known, and then the symptoms, with the most severe first."""
-        return (self._cause.description, *self._symptoms) if self._cause else self._symptoms
+        if self._cause:
+            return self._cause.description, *self._symptoms
+        # Report the harm before the exit or hang that it caused. After a fault, the order identifies the failure.
+        if not self.has_injected_fault and (blame := self._attribute_harm()):
+            return tuple(sorted(self._symptoms, key=lambda symptom: symptom != blame.failure))
+        return self._symptoms
 
     @property
     def _cause(self) -> RecoveryMistake | None:
@@ -261,6 +271,7 @@ class ScriptRun:
             return None
         history = self.judged.history.without_backoff()
         stalls = [(b - a, a, db) for db in DATABASES for a, b in history.stalls(db, MAX_STALL_SECONDS)]
+        stalls = [(seconds, at, db) for seconds, at, db in stalls if at < self.misled]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
         return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
 
@@ -292,30 +303,29 @@ class ScriptRun:
         return self.last_call.line if self.code is None and self.last_call is not None else 0
 
     @property
+    def blame(self) -> Blame | None:
+        """The attribution of the first failure or of the stall, or None if the script did no harm."""
+        if self._cause is not None:  # The description of a recovery mistake includes its fix.
+            return Blame(self._cause.description, self.changes[self._cause.change - 1])
+        if self.evidence is not None and self.stall is not None:
+            stall = find_longest_stall(self.judged.history.without_backoff())
+            return attribute_stall(self.evidence, self.stall[1], stall)
+        return self._attribute_harm()
+
+    def _attribute_harm(self) -> Blame | None:
+        harm = [symptom for symptom in self._symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
+        if self.evidence is None or not harm:
+            return None
+        return attribute_failure(self.evidence, harm, has_finished=self.code == 0)
+
+    @property
     def suspect_change(self) -> RecordedRequest | None:
-        """The last change before the first failure, or the last command if only the script itself failed."""
-        if self._cause is not None:
-            return self.changes[self._cause.change - 1]
-        if self.has_given_up and self.last_call is not None and self.last_call.line:
+        """The change that did the harm, or the last command if only the script itself failed."""
+        if (blame := self.blame) is not None:
+            return blame.request
+        if self.code != 0 and self.last_call is not None and self.last_call.line:
             return self.last_call
-        unsafe = sorted(self._findings.unsafe, key=rate_damage)
-        if unsafe and find_invariant_id(unsafe[0]) in _ACTION_RULES:
-            at = _find_time(unsafe[0])
-            return next((change for change in reversed(self.changes) if change.at <= at), None)
-        failure_times = [at for at in map(_find_time, self.failures) if at < math.inf]
-        if self.has_lost_quorum:  # Do not blame an earlier change that only broke a rule.
-            failure_times = [_find_time(problem) for problem in unsafe if rate_damage(problem) is not Damage.RISK]
-        # A stall is dated at the last successful write, which precedes the change that caused the stall. Use a slightly
-        # later time, so that this change is not filtered out below.
-        failure_times += [self.stall[0] + 2 * SERVER_STOP_SECONDS] if self.stall else []
-        if self.code != 0 and not failure_times and self.last_call is not None and self.last_call.line:
-            return self.last_call
-        failed_at = min(failure_times, default=math.inf)
-        # A deleted pod can stop its servers sooner than other changes take effect.
-        deleted_at = [stop.at for stop in self.pod_stops if stop.reason is StopReason.REQUEST and stop.at <= failed_at]
-        latest = max([failed_at - SERVER_STOP_SECONDS, *deleted_at])
-        before = [change for change in self.changes if change.at <= latest]
-        return next((change for change in reversed(before or self.changes) if change.line), None)
+        return next((change for change in reversed(self.changes) if change.line), None)
 
     @property
     def line(self) -> int:
@@ -364,14 +374,6 @@ def _find_time(problem: str) -> float:
     """Return the time of the violation ``problem``, or infinity if it was only found in the final state."""
     violation = find_tag(problem, Violation)
     return violation.at if violation is not None and violation.at is not None else math.inf
-
-
-def describe_change(request: RecordedRequest) -> str:
-    """Describe a change, including its source line if known."""
-    where = f"line {request.line}{request.file and f' of {request.file}'}: " if request.line else ""
-    if request.client_name == PLAN_CLIENT:
-        return f"{where}{PLAN_CLIENT}, change {request.number:02}: {request.what}"
-    return where + (request.typed or f"{request.what} by {request.client_name}")
 
 
 def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None]) -> float:
@@ -460,6 +462,7 @@ def run_script(
                 player.containers.report_inconsistent_data(inconsistent)
             practice, code, why = PracticeSession(cluster, times), None, ""
             supervisor = _RunSupervisor(changes, practice, planned_faults, last, stopped)
+            supervisor.read_output = lambda: player.printed.decode(errors="replace")
             if program.rebuilds_databases:
                 practice.stop_writes()
             times.until, times.stopped = supervisor.deadline, supervisor.is_over
@@ -508,7 +511,7 @@ def run_script(
                 supervisor.result, program, lab.server.objects, code, lab.read_output(), lab.server.unsupported_requests
             )
         )
-        return replace(result, way=f"{SANDBOX} ({why})")
+        return replace(result, way="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
 
 
 def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) -> None:
@@ -567,6 +570,9 @@ class _RunSupervisor:
         self._context.excused_until = -1.0  # In a practice session, quorum loss is not a violation.
         self._context.forgiven = frozenset(map(spec.address, (*spec.down, *faulty_nodes(spec))))
         self._context.reaction_seconds = REACTION_SECONDS if hits else 0.0
+        self.read_output: Callable[[], str] = str if lab is None else lab.read_output
+        self._output_before_damage = ""
+        self._faults: list[Fault] = []
         early = [hit for hit in hits if not hit.step]
         for hit in early:
             self._inject(hit)
@@ -594,6 +600,11 @@ class _RunSupervisor:
             self._actions.start(request)
         if not self._hits:
             self._observer.before(request)
+            if not self._has_safety_violation():
+                self._output_before_damage = self.read_output()
+
+    def _has_safety_violation(self) -> bool:
+        return bool(self._practice.observer.monitor.violations_with_grade(Grade.SAFETY))
 
     def _after_change(self, request: RecordedRequest) -> None:
         self._recovery.after(request)
@@ -616,7 +627,9 @@ class _RunSupervisor:
         if fault.hands is OperatorFault.FAILED_CALL:
             self._changes.fails_next_call = True
             return
-        targets = {name for kind in fault.kinds for name in _build_fault(self._cluster, hit, kind).nodes}
+        faults = [_build_fault(self._cluster, hit, kind) for kind in fault.kinds]
+        self._faults += faults
+        targets = {name for injected in faults for name in injected.nodes}
         self._context.forgiven |= {machine.address for machine in self._cluster.machines if machine.name in targets}
         schedule_fault(self._cluster, hit, wait)
 
@@ -672,12 +685,14 @@ class _RunSupervisor:
             unsupported = judged_refusal(
                 request, program.file_contents[request.file].splitlines(), shell=program.command[0] == "bash"
             )
-            # Check whether the refused command ended the script, for example because of set -e.
-            ended = bool(code) and (not hits or request.typed == change_log.call[0])
+            # Check whether the refused command never returned, or ended the script, for example because of set -e.
+            is_last_call = request.typed == change_log.call[0]
+            ended = is_last_call if code is None else bool(code) and (is_last_call or not hits)
             where = program.to_display_location(request)
             decides = unsupported.decides or ended or request in skipped_copies
             refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
-            misled = min(misled, request.at) if refused[-1].decides else misled
+            if decides or unsupported.changes:
+                misled = min(misled, request.at)
         # A script that restores database files must stop the servers, so a loss of quorum is expected.
         rebuilds = program.rebuilds_databases or any(
             installs_database_file(request.typed.split() or [""]) for request in changes
@@ -709,7 +724,18 @@ class _RunSupervisor:
             has_failed_call=change_log.failed_calls > 0,
             missing_programs=tuple(change_log.missing_programs),
             has_stopped_machine=self._actions.has_stopped_machine,
+            evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
+            output_before_damage=self._output_before_damage if not hits and self._has_safety_violation() else None,
         )
+
+    def _collect_evidence(
+        self, changes: Sequence[RecordedRequest], calls: Sequence[RecordedRequest], result: PracticeResult
+    ) -> ScriptEvidence | None:
+        is_healthy = not (result.end.lost or result.end.violations or result.end.problems)
+        if self._hits and is_healthy:
+            return None
+        numbers = self._actions.request_numbers
+        return ScriptEvidence(self._practice.observer, changes, numbers, calls=calls, faults=self._faults)
 
 
 def _lead_time(hit: PlannedFault) -> float:

@@ -110,7 +110,7 @@ def test_report_lists_missing_kick_first_and_uses_addresses_from_runbook() -> No
     assert "title=ovnswap gate%3A ONE-DATABASE::" in cause
     assert "ONE-DATABASE" in format_gate_report([result])[3]
     failure = result.failures[0]
-    assert failure.line == result.root_cause_findings[0].line
+    assert "roll pod" in document.splitlines()[failure.line - 1]  # This step stops the member that stays a voter.
     assert failure.simulated_recording is not None
     stopped_at = next(step.number for step in failure.simulated_recording.steps if step.outcome == "failed")
     assert stopped_at > 1

@@ -1,0 +1,86 @@
+"""Tests that a script's failure names the change that did the harm, and that its fix describes the same failure."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.addons.gate._script_explanation import explain_script_failure
+from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.invariants.base import find_invariant_id
+from harness.runner._explain import remedies
+
+SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
+FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
+K = "kubectl -n kube-system"
+NOTE = f"kubectl annotate node {FIRST} --overwrite example.org/ticket=7"
+GIVE_UP = "kubectl get node | grep -q rack9 || exit 3"
+KICK_NB = f"kubectl ko nb kick 'tcp:[{SPEC.address(THIRD)}]:6643'"
+KICK_SB = f"kubectl ko sb kick 'tcp:[{SPEC.address(THIRD)}]:6644'"
+CLEAR = f"ssh {THIRD} rm /etc/origin/ovn/ovnnb_db.db /etc/origin/ovn/ovnsb_db.db"
+pytestmark = pytest.mark.slow
+
+
+def delete(node: str) -> str:
+    return f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={node} --wait=false"
+
+
+def set_clients(*nodes: str) -> str:
+    return f"{K} set env deploy/kube-ovn-controller OVN_DB_IPS={','.join(map(SPEC.address, nodes))}"
+
+
+def run(tmp_path: Path, *lines: str) -> ScriptRun:
+    (path := tmp_path / "job.sh").write_text("\n".join([*lines, ""]))
+    return run_script(path, SPEC, way=INTERPRETED)
+
+
+HARMFUL_SCRIPTS = {
+    "two stops in one second": ((delete(SECOND), delete(THIRD), NOTE), 2, remedies.DELETE_ONE_POD),
+    "two reboots": ((f"ssh {SECOND} reboot", f"ssh {THIRD} reboot", NOTE), 2, remedies.CHECK_BEFORE_STOP),
+    "scale down": ((f"{K} scale deploy ovn-central --replicas=1", NOTE, "sleep 5", GIVE_UP), 1, remedies.SCALE_IN),
+    "files of member": ((NOTE, CLEAR, NOTE), 2, remedies.BY_PROPERTY["P5"]),
+    "node of member": ((f"kubectl delete node {THIRD}", NOTE), 1, remedies.BY_PROPERTY["P15"]),
+    "kick from nb only": ((KICK_NB, "sleep 20", NOTE, CLEAR), 1, remedies.KICK_FROM_BOTH),
+    "failed kick": ((KICK_NB, "sleep 20", "kubectl ko sb kick ffff", NOTE), 3, remedies.CHECK_KICK),
+    "unfinished removal": ((KICK_NB, "sleep 9", KICK_SB, "sleep 20", NOTE), 3, remedies.FINISH_REMOVAL),
+    "power off": ((f"ssh {THIRD} poweroff", NOTE, "sleep 30", GIVE_UP), 1, remedies.RESTART_OR_KICK),
+    "lost label": (
+        (f"kubectl label node {THIRD} kube-ovn/role-", delete(THIRD), NOTE),
+        1,
+        remedies.KEEP_MEMBER_STARTABLE,
+    ),
+    "pod without node": ((f"{K} scale deploy ovn-central --replicas=4", NOTE, GIVE_UP), 1, remedies.MATCH_REPLICAS),
+    "wrong list": ((set_clients(FIRST, SECOND), NOTE), 1, remedies.FOR_END_STATE["set_env"]),
+    "wrong list and exit": ((set_clients(SPARE), NOTE, GIVE_UP), 1, remedies.FOR_END_STATE["set_env"]),
+    "left paused": ((f"{K} rollout pause deploy/ovn-central", NOTE), 1, remedies.FOR_END_STATE["pause"]),
+}
+
+
+@pytest.mark.parametrize("name", HARMFUL_SCRIPTS)
+def test_failure_names_harmful_change_and_its_fix(tmp_path: Path, name: str) -> None:
+    lines, line, remedy = HARMFUL_SCRIPTS[name]
+    result = run(tmp_path, *lines)
+    explanation = explain_script_failure(result)
+    assert explanation is not None
+    assert (result.line, explanation.fix) == (line, remedy.text), explanation
+    assert any(text.startswith(f"line {line}: ") for _, text in explanation.events)
+    assert not result.has_given_up
+
+
+@pytest.mark.parametrize(
+    "change",
+    [NOTE, f"{K} rollout pause deploy/ovn-central", set_clients(FIRST, SECOND, THIRD, SPARE)],
+    ids=["unrelated", "pause", "clients first"],
+)
+def test_script_that_exits_without_harm_is_blamed_at_failing_command(tmp_path: Path, change: str) -> None:
+    result = run(tmp_path, change, GIVE_UP)
+    assert (result.line, result.has_given_up, explain_script_failure(result)) == (2, True, None)
+
+
+def test_reboot_by_script_is_not_reported_as_injected_fault(tmp_path: Path) -> None:
+    result = run(tmp_path, f"ssh {SECOND} reboot", f"ssh {THIRD} reboot")
+    assert find_invariant_id(result.failures[0]) == "P1"
+    assert result.evidence is not None
+    assert result.evidence.list_faults(result.evidence.end.at) == []
