@@ -65,19 +65,15 @@ def run_gate(pair: Pair, source: str, directory: Path, runs: int | None) -> subp
 
 
 def is_blamed(pair: Pair, subject: dict[str, Any]) -> bool:
-    """Check whether a lint error or a failed run points to the bug, or to a command that it makes harmful."""
-    locations = [finding["line"] for finding in subject["findings"] if finding["level"] == "error"]
+    """Check whether the first failed run, which ``cause:`` prints, points to the bug or to its effect."""
+    if not subject["stories"]:
+        return False
+    failure = subject["stories"][0]
     if pair.form != "steps":
-        locations += [story["line"] for story in subject["stories"]]
-        return not {*pair.bug_lines, *pair.effect_lines}.isdisjoint(locations)
-
-    # For a plan, the line of a finding is a step number.
-    for story in subject["stories"]:
-        explanation = story["explanation"] or {}
-        step = explanation.get("causingStep") or explanation.get("stoppedStep")
-        if step:
-            locations.append(step["number"])
-    return not set(pair.effect_steps).isdisjoint(locations)
+        return failure["line"] in (*pair.bug_lines, *pair.effect_lines)
+    explanation = failure["explanation"] or {}
+    step = explanation.get("causingStep") or explanation.get("stoppedStep")
+    return step is not None and step["number"] in pair.effect_steps
 
 
 def check_pair(pair: Pair, directory: Path, runs: int | None) -> dict[str, bool]:

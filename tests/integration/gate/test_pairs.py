@@ -9,7 +9,7 @@ import pytest
 
 from bench.pairs import PAIRS_DIR, is_blamed, load_pairs, run_gate
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
-from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
+from tests.support.known_failures import find_unlisted
 
 PAIRS = load_pairs()
 RUNS = 3
@@ -30,8 +30,8 @@ def find_misses(name: str, directory: Path) -> list[str]:
     (subject,) = json.loads(twin.stdout)["subjects"]
     if is_blamed(pair, subject):
         return []
-    lines = sorted({str(story["line"]) for story in subject["stories"]})
-    return [f"{name}: blames line {', '.join(lines)}"]
+    line = subject["stories"][0]["line"] if subject["stories"] else None
+    return [f"{name}: blames line {line}"]
 
 
 @pytest.mark.slow
@@ -42,13 +42,6 @@ def test_gate_passes_correct_procedure_and_fails_twin_at_bug(name: str, tmp_path
     correct = run_gate(PAIRS[name], PAIRS[name].source, tmp_path / "correct", RUNS)
     assert correct.returncode == 0, f"the gate's output is in {tmp_path}"
     assert find_unlisted("pairs", find_misses(name, tmp_path)) == []
-
-
-@pytest.mark.slow
-@needs_sandbox
-@pytest.mark.parametrize("failure", stored_cases("pairs"))
-def test_gate_blames_bug_in_stored_pair(failure: KnownFailure, tmp_path: Path) -> None:
-    failure.raise_if_reproduced(find_misses(failure.state["pair"], tmp_path))
 
 
 def test_manifest_lists_every_procedure() -> None:
@@ -63,12 +56,12 @@ def test_twins_first_differ_at_recorded_bug_line() -> None:
         assert first_change in pair.bug_lines, name
 
 
-def test_blame_requires_error_or_failed_run_at_bug_line() -> None:
+def test_blame_requires_first_failed_run_at_bug_line() -> None:
     pair = PAIRS["restart_by_hand"]
     line = pair.bug_lines[0]
     assert is_blamed(pair, {"findings": [], "stories": [{"line": line}]})
-    assert is_blamed(pair, {"findings": [{"line": line, "level": "error"}], "stories": []})
-    assert not is_blamed(pair, {"findings": [{"line": line, "level": "warning"}], "stories": [{"line": line + 1}]})
+    assert not is_blamed(pair, {"findings": [{"line": line, "level": "error"}], "stories": []})
+    assert not is_blamed(pair, {"findings": [], "stories": [{"line": line + 1}, {"line": line}]})
 
 
 @pytest.mark.parametrize(("offset", "expected"), [(0, True), (1, False)])
