@@ -108,6 +108,7 @@ def test_report_lists_failed_run_first_and_uses_addresses_from_runbook() -> None
     symptom, *others = format_annotations([result])
     assert any(line.startswith("::warning") and "ONE-DATABASE" in line for line in others)
     failure = result.failures[0]
+    assert "roll pod" in document.splitlines()[failure.line - 1]  # This step stops the member that stays a voter.
     assert failure.simulated_recording is not None
     stopped_at = next(step.number for step in failure.simulated_recording.steps if step.outcome == "failed")
     assert stopped_at > 1
