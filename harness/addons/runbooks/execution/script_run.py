@@ -310,7 +310,7 @@ class ScriptRun:
         if self._cause is not None:  # The description of a recovery mistake includes its fix.
             return Blame(self._cause.description, self.changes[self._cause.change - 1])
         if self.evidence is not None and self.stall is not None:
-            stall = find_longest_stall(self.judged.history.without_backoff())
+            stall = find_longest_stall(select_limited_history(self.judged.history, self.max_stall))
             return attribute_stall(self.evidence, self.stall[1], stall)
         return self._attribute_harm()
 
