@@ -9,7 +9,7 @@ import pytest
 
 from bench.pairs import PAIRS_DIR, is_blamed, load_pairs, run_gate
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
-from tests.support.known_failures import find_unlisted
+from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 
 PAIRS = load_pairs()
 RUNS = 3
@@ -42,6 +42,13 @@ def test_gate_passes_correct_procedure_and_fails_twin_at_bug(name: str, tmp_path
     correct = run_gate(PAIRS[name], PAIRS[name].source, tmp_path / "correct", RUNS)
     assert correct.returncode == 0, f"the gate's output is in {tmp_path}"
     assert find_unlisted("pairs", find_misses(name, tmp_path)) == []
+
+
+@pytest.mark.slow
+@needs_sandbox
+@pytest.mark.parametrize("failure", stored_cases("pairs"))
+def test_gate_blames_bug_in_stored_pair(failure: KnownFailure, tmp_path: Path) -> None:
+    failure.raise_if_reproduced(find_misses(failure.state["pair"], tmp_path))
 
 
 def test_manifest_lists_every_procedure() -> None:
