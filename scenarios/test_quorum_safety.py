@@ -189,6 +189,8 @@ def test_remove_is_quorum_safe(
 
 @given(members=st.integers(2, 4), first_leads=st.booleans(), install=installations, schedule=schedules, fault=faults)
 @example(members=2, first_leads=True, install="v1.16, chart v2", schedule=None, fault=None)
+# The frozen leader keeps an "Adding server" entry for a node that then joins through the next leader.
+@example(members=2, first_leads=True, install="v1.13", schedule=7, fault=NodeFault("freeze", 0, 0, 7))
 def test_add_is_quorum_safe(
     ovn: Lab, members: int, first_leads: bool, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:

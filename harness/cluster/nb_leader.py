@@ -190,7 +190,7 @@ def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | 
     status = pair[1]
     if (leader := host_of(status.address)) in view.node_ips:
         return None
-    if status.adding or status.removing or not is_membership_settled(view, database):
+    if status.pending_additions or status.removing or not is_membership_settled(view, database):
         return None
     live = health.live_hosts(view, database)
     lists = [node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.address in live]

@@ -185,7 +185,17 @@ class MemberStatus:
     @property
     def change_pending(self) -> bool:
         """Whether this server knows of a membership change that is queued or uncommitted."""
-        return bool(self.adding or self.removing) or any(s.phase for s in self.servers)
+        return bool(self.pending_additions or self.removing) or any(s.phase for s in self.servers)
+
+    @property
+    def pending_additions(self) -> tuple[PendingServer, ...]:
+        """The entries of ``adding``, except those of servers that have already joined.
+
+        Before OVS commit 5b9feacfc, a leader keeps such an entry when it loses the leadership. If the server then joins
+        through another leader, the entry stays until the process restarts, and has no effect on other changes.
+        """
+        members = {server.sid4 for server in self.servers}
+        return tuple(pending for pending in self.adding if pending.sid4 not in members)
 
     @property
     def own_term_committed(self) -> bool:

@@ -122,7 +122,7 @@ class MembershipChangesFinish(Invariant):
         before, self._since = self._since, {}
         for database in DATABASES:
             for node, status in view.statuses(database):
-                if status.status == "cluster member" and not status.adding and not status.removing:
+                if status.status == "cluster member" and not status.pending_additions and not status.removing:
                     continue
                 for change, kind, host in _pending_changes(status):
                     key = database, node, change
@@ -149,7 +149,7 @@ def _pending_changes(status: MemberStatus) -> Iterator[tuple[str, str, str]]:
     """Yield the description, the kind and the affected host of each unfinished membership change."""
     if status.status in ("joining cluster", "leaving cluster"):
         yield status.status, status.status, host_of(status.address)
-    for server in status.adding:
+    for server in status.pending_additions:
         yield f"adding {server.address}", "adding", host_of(server.address)
     for server in status.removing:
         yield f"removing {server.address}", "removing", host_of(server.address)

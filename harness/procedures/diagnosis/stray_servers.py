@@ -40,7 +40,7 @@ def find_joining_servers(view: ClusterView, database: Database) -> tuple[Joining
         host_of(status.address): status for _, status in view.statuses(database) if status.status.startswith("joining")
     }
     if pair is not None:
-        adding = [(pending.address, pending.sid4, pending.phase) for pending in pair[1].adding]
+        adding = [(pending.address, pending.sid4, pending.phase) for pending in pair[1].pending_additions]
         adding += [(s.address, s.sid4, s.phase) for s in pair[1].servers if s.phase and s.phase.startswith("adding")]
         for address, sid4, phase in adding:
             host = host_of(address)

@@ -88,6 +88,7 @@ def test_membership_change_is_pending_while_adding_removing_or_committing() -> N
     assert not status(servers=(stable,)).change_pending
     assert status(servers=(stable,), removing=(pending,)).change_pending
     assert status(adding=(pending._replace(phase="adding: catchup"),)).change_pending
+    assert not status(servers=(stable,), adding=(pending._replace(phase="adding: catchup"),)).change_pending
     assert status(servers=(stable, stable._replace(phase="adding: committing"))).change_pending
 
 
