@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
-from harness.cluster import Database
+from harness.cluster import CENTRAL, Database
 from harness.cluster._explanation import Explanation
 from harness.cluster._pod_stops import StopReason
 from harness.cluster._quorum import QuorumSample
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
+from harness.procedures.steps import Kick, SetEnv
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import Event
@@ -26,11 +28,20 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
         events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)
+    if remedy is None and _has_kicked_listed_member(run):
+        remedy = remedies.UPDATE_LIST_BEFORE_KICK
     if run.stall is not None:
         problem = run.verdict[1][0]
         if election := _find_unlisted_nb_leader(run):
             events, remedy = (*events, election), remedies.MOVE_NB_LEADER
     return Explanation(problem, events=select_events(events), fix=remedy.text if remedy is not None else "")
+
+
+def _has_kicked_listed_member(run: ScriptRun) -> bool:
+    """Return whether a kick preceded every change of NODE_IPS, on a release whose leader then deletes its database."""
+    steps = (step for _, step in run.made if isinstance(step, Kick | SetEnv))
+    first = next((step for step in steps if isinstance(step, Kick) or step.workload == CENTRAL), None)
+    return isinstance(first, Kick) and run.first.versions.kube_ovn in INTEGRITY_CHECK_RELEASES
 
 
 def _describe_loss(recording: Recording, loss: QuorumSample) -> str:

@@ -16,10 +16,14 @@ _Node = tuple[str, str]
 """A node's name and address."""
 
 
+class SizeMismatch(BadInput):
+    """An error for a file that needs more members than the user has stated. No other way to run it may hide this."""
+
+
 def apply_stated_size(inferred: InferredCluster, members: int, text: str, name: str) -> ClusterSpec:
     """Return the cluster of ``inferred`` with ``members`` members. ``text`` is the content of the file ``name``.
 
-    Raise :class:`BadInput` if the file has the addresses of more members.
+    Raise :class:`SizeMismatch` if the file has the addresses of more members.
     """
     spec = inferred.spec
     if not spec.nodes:
@@ -39,7 +43,7 @@ def apply_stated_size(inferred: InferredCluster, members: int, text: str, name: 
     while len(current) > members and guessed:
         current.remove(guessed.pop())
     if len(current) > members and has_addresses:
-        raise BadInput(
+        raise SizeMismatch(
             f"{name} is written for {count_noun(len(current), 'member')}, but the stated size is {members}",
             why=f"it names {', '.join(node for node, _ in current)}",
             todo=f"state {len(current)} members for this file, or correct it",

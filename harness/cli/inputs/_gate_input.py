@@ -28,6 +28,7 @@ from harness.addons.gate.subject import (
 )
 from harness.addons.gate.unreadable_export import reject_unreadable_export
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks._stated_size import SizeMismatch
 from harness.addons.runbooks.error_tags import ReadFailure
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.program_files import is_program
@@ -111,7 +112,7 @@ class GateInput:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         try:
             result = _run_gate(self.program, settings, baseline)
-        except UnusableBaseline:
+        except (UnusableBaseline, SizeMismatch):
             raise
         except BadInput as error:
             return self._run_without_program(self.program, error, settings, baseline)
@@ -138,7 +139,7 @@ class GateInput:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         if program.arguments:  # The user has stated how the program runs, so no other method may replace that.
             raise error
-        subjects = _mark_substituted(self.subjects, f"it cannot run without arguments: {error.seen}")
+        subjects = _mark_substituted(self.subjects, f"it cannot run as written: {error.seen}")
         return [_run_parsed(subject, settings, baseline) for subject in subjects]
 
 

@@ -80,6 +80,10 @@ MOVE_NB_LEADER = Remedy(
     "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
     "cluster/failure-test transfer-leadership whenever it is the leader of nb"
 )
+UPDATE_LIST_BEFORE_KICK = Remedy(
+    "on this release, the leader deletes its database if NODE_IPS lists a kicked member. Upgrade Kube-OVN, or remove "
+    "the address from NODE_IPS of every pod before the kick"
+)
 CHECK_KICK = Remedy("look up the departing member's ID in each database, and kick that ID until it is gone")
 RESTART_OR_KICK = Remedy(
     "bring each stopped member back (start and uncordon its node, and keep its files), or kick it from nb and sb"

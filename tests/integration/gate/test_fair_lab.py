@@ -110,12 +110,13 @@ def test_missing_program_in_nested_retry_loop_is_input_error(tmp_path):
     assert ovnswap(*command, "--stub", "team-health").exit_code == 0
 
 
-def test_runbook_without_addresses_gets_requested_size(tmp_path):
+def test_runbook_gets_requested_size(tmp_path):
     spec, path = replace(SPEC, members=5, spares=1), PAIRS_DIR / "replace_hardware.md"
     assert infer_program_cluster(path, spec) == spec
     literal = path.read_text().replace('IPS="$ips"', "IPS=10.7.0.1,10.7.0.2,10.7.0.4")
     (path := tmp_path / "literal.md").write_text(literal)
-    assert infer_program_cluster(path, spec).members == 3
+    assert infer_program_cluster(path, spec).members == 5
+    assert infer_program_cluster(path, SPEC).members == 3
 
 
 @pytest.mark.slow

@@ -68,9 +68,10 @@ def test_gate_reports_location_of_mistake(name):
 def test_gate_reports_health_check_that_passes_although_member_is_down(tmp_path):
     text = (PROGRAMS / "remove-node.sh").read_text().replace("$heard -eq ${#left[@]}", "$heard -ge 1")
     (tmp_path / "out.sh").write_text(text)
-    assert reported_locations(tmp_path / "out.sh", *FIVE_MEMBER_OPTIONS) == [
-        (str(tmp_path / "out.sh"), 22, "KICK-HEALTH")
-    ]
+    # Five members keep quorum if one is kicked while another is down, so the finding fails only a strict gate.
+    assert reported_locations(tmp_path / "out.sh", *FIVE_MEMBER_OPTIONS) == []
+    strict = reported_locations(tmp_path / "out.sh", "--strict", *FIVE_MEMBER_OPTIONS)
+    assert (str(tmp_path / "out.sh"), 22, "KICK-HEALTH") in strict
 
 
 @needs_sandbox

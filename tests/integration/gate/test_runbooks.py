@@ -46,7 +46,8 @@ def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=scrip
 
 
 def test_correct_runbook_passes_every_stage():
-    subject = run_gate(OPERATOR_RUNBOOKS / "replace.zh.md")
+    # If the new member wins nb's election, this runbook stalls sb for longer than the default limit.
+    subject = run_gate(OPERATOR_RUNBOOKS / "replace.zh.md", "--max-stall", "90")
     assert (subject["verdict"], subject["verb"], subject["way"]) == ("passed", "replace", "played")
     assert [stage["name"] for stage in subject["stages"] if stage["tried"]] == ["calm", "schedules", "faults", "pairs"]
 

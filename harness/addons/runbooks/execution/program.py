@@ -335,6 +335,7 @@ def infer_program_cluster(
     first = inferences[0].spec
     if is_size_stated or spec.members != ClusterSpec().members:
         first = apply_stated_size(inferences[0], spec.members, "\n".join([text, *commands]), path.name)
+        can_use_default |= not first.nodes
     is_installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
     has_nodes = {*zip(spec.node_names(), spec.addresses(), strict=True)} >= {*first.nodes}
     if can_use_default and is_installed and has_nodes and spec.members == first.members and not first.ids:

@@ -126,7 +126,7 @@ def test_plan_can_be_compared_with_runbook_and_vice_versa() -> None:
     for subject, baseline in ((path, "guarded:replace"), ("guarded:replace", path)):
         result = ovnswap("gate", subject, "--against", baseline, *QUICK, "--members", "3", "-o", "json")
         against = json.loads(result.stdout)["subjects"][0]["against"]
-        assert (against["comparedRuns"], bool(against["stepChanges"])) == (1, True)
+        assert (against["comparedRuns"], bool(against["stepChanges"])) == (4, True)
 
 
 @pytest.mark.parametrize(("options", "seconds"), [((), 90.0), (("--share-budget",), 30.0)])

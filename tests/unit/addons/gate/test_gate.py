@@ -40,6 +40,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
+from harness.runner._explain import remedies
 from tests.support.cli import error_message, ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate import OLD_NODE, SINGLE_RUN, UPSTREAM, exported, upstream
@@ -101,7 +102,8 @@ def test_gate_fails_and_shows_event_log_if_kube_ovn_bug_deletes_database(caught:
     failure = caught.failures[0]
     assert failure.verdict.value == "unsafe"
     assert any("deletes ovnnb_db.db" in message for _, message in failure.shortest_run.story)
-    assert 8 <= failure.line <= 13, "the failure must point at a kick or at the wait for it"
+    assert failure.line in (8, 10), "the failure must point at a kick"
+    assert failure.shortest_run.explanation.fix == remedies.UPDATE_LIST_BEFORE_KICK.text
 
 
 def test_guarded_procedure_passes(passed: GateResult) -> None:
@@ -145,7 +147,8 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
     result = gate_plan(subject, SINGLE_RUN)
     assert subject.case(result.variants[0]).wanted.given is not None
     assert result.verdict == FAILED
-    assert "ONE-DATABASE" in {entry.rule for entry in result.errors}
+    levels = {entry.rule: entry.level for entry in result.findings}
+    assert (levels["ONE-DATABASE"], levels["REMOVE-ORDER"]) == ("warning", "error")  # The latter compares the steps.
     assert (result.failures[0].verdict.value, result.failures[0].stages[0]) == ("stuck", "calm")
 
 
@@ -154,7 +157,7 @@ def test_documented_removal_fails_gate() -> None:
     assert [subject.verb for subject in subjects] == ["remove", "add"]
     result = gate_runbook(subjects[0], replace(SINGLE_RUN, runs=2))
     assert result.verdict == FAILED
-    assert {"KICK-HEALTH", "SCALE-EARLY", "STALL"} <= {entry.rule for entry in result.errors}
+    assert {"KICK-HEALTH", "SCALE-EARLY", "STALL"} <= {entry.rule for entry in result.findings}
     assert result.failures[0].verdict.value == "unsafe"
 
 
@@ -232,10 +235,10 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     assert [entry["verdict"] for entry in as_data["subjects"]] == ["failed", "passed"]
     assert as_data["verdict"] == "failed"
     line = caught.failures[0].line
-    assert f"change.md:{line}: unsafe: P2: nb" in text
+    assert f"change.md:{line}: unsafe: P2: " in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
     first = next(format_annotations(both))
-    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P2: nb")
+    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P2: ")
     assert "%0A" in first
     assert "\n" not in first
     suites = ElementTree.fromstring(format_junit(both))

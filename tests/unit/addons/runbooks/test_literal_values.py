@@ -48,7 +48,7 @@ EXPECTED_ERRORS: dict[str, set[str]] = {
     "repair-file.sh": set(),
     "node-gone.md": UNCHECKED_REMOVAL_RULES | {"NODE-GONE", "KICK-UNCONFIRMED", "LABEL-KEPT"},
     "inside-a-pod.md": UNCHECKED_REMOVAL_RULES | {"ONE-DATABASE", "LABEL-RETURNS"},
-    "chart-after.sh": UNCHECKED_REMOVAL_RULES,
+    "chart-after.sh": UNCHECKED_REMOVAL_RULES - {"CLIENTS-FORGOTTEN"},  # Helm updates the clients from the labels.
     "applied.md": set(),
 }
 """The rules that each sample runbook deliberately violates."""

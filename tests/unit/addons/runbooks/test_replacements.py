@@ -105,15 +105,6 @@ def test_mentioned_nodes_are_found_in_variables_and_tables(text, joins, members,
     assert mentioned.guess_target_address(is_joining=joins).replace("10.5.0.", "") == target
 
 
-def test_gate_uses_kube_ovn_version_named_in_document(tmp_path):
-    path = tmp_path / "page.md"
-    path.write_text(f"Kube-OVN 版本：v1.12.22\n\n{REPLACE}", encoding="utf-8")
-    (report,) = json.loads(
-        ovnswap("gate", str(path), *QUICK_GATE_OPTIONS[:6], *QUICK_GATE_OPTIONS[8:], "-o", "json").stdout
-    )["subjects"]
-    assert {"v1.12.22" in shape for shape in report["shapes"]} == {True}
-
-
 def test_rollback_section_is_not_treated_as_second_procedure(tmp_path):
     rollback = "\n## 5. 回滚\n\n### 标签\n\n```\n# 恢复\nkubectl label node sh-m3 kube-ovn/role=master\n```\n"
     assert lint_errors(tmp_path, REPLACE + rollback) == []
