@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -37,7 +38,7 @@ PASSED = GateVerdict(Counter())
     [
         ("drop Backup(nb)", False, SURVIVED),
         ("drop Backup(nb)", True, LINT),
-        ("drop Remove(nb, 172.18.0.5)", False, LINT),
+        ("drop Remove(nb, 172.18.0.5)", False, RUN),
         ("drop ClearFiles(kube-ovn-control-plane3, 172.18.0.5, /etc/origin/ovn)", False, RUN),
     ],
 )
@@ -81,7 +82,7 @@ def test_mutant_of_fixed_procedure_is_gated_as_saved_plan() -> None:
     (subject,) = built_in_subjects("documented:add")
     cluster = mutant_clusters(subject)[0]
     mutant = build_mutant_subject(subject, cluster, "drop Scale(ovn-central, 4)")
-    verdict = gate_mutant(mutant, limit_settings(build_settings(), 1), None, PASSED)
+    verdict = gate_mutant(mutant, replace(limit_settings(build_settings(), 1), strict=True), None, PASSED)
     assert verdict.reasons[LINT, "NO-SCALE"] == 1
 
 
