@@ -8,6 +8,7 @@ import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ MAX_CONFIG_BYTES = 1 << 20
 MAX_MEMBERS = 9
 MAX_STALL_LIMIT = 3600
 _FORMAT = 1
+_MIN_SIMILARITY = 0.9
 _TEMPLATE = f"""\
 # ovnswap gate and ci/gate.sh test your procedures on this cluster. Their options override this file.
 version = {_FORMAT}
@@ -77,6 +79,12 @@ class GateConfig:
                 return statement
         return Statement()
 
+    def find_misspelling(self, name: str) -> str:
+        """Return the table that was probably meant for the Python procedure ``name``, or "" if there is none."""
+        if name in self.procedures or not _is_procedure_name(name):
+            return ""
+        return next(iter(get_close_matches(name, self.procedures, 1, _MIN_SIMILARITY)), "")
+
     def list_missing_files(self) -> list[str]:
         """Return the procedures whose files do not exist. A misspelled name would otherwise go unnoticed."""
         return [key for key in self.procedures if not _is_procedure_name(key) and not os.path.exists(self.locate(key))]
@@ -133,7 +141,8 @@ def _read_toml(path: Path, name: str) -> dict[str, Any]:
     try:
         return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_lenient(content)))
     except (ValueError, RecursionError) as error:
-        raise BadInput(f"{name} is not valid TOML", why=str(error)[:200], todo="correct the file") from None
+        todo = 'put releases, paths and the names of procedures in quotes, as in kube-ovn = "v1.16.2"'
+        raise BadInput(f"{name} is not valid TOML", why=str(error)[:200], todo=todo) from None
 
 
 def _parse_statement(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], where: str) -> Statement:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.addons.runbooks.execution._evidence import describe_change
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
 from harness.cluster import CENTRAL, Database
 from harness.cluster._explanation import Explanation
@@ -31,10 +32,13 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     if remedy is None and _has_kicked_listed_member(run):
         remedy = remedies.UPDATE_LIST_BEFORE_KICK
     if run.stall is not None:
-        problem = run.verdict[1][0]
+        problem, remedy = run.verdict[1][0], remedy or remedies.SHORTEN_STALL
         if election := _find_unlisted_nb_leader(run):
             events, remedy = (*events, election), remedies.MOVE_NB_LEADER
-    return Explanation(problem, events=select_events(events), fix=remedy.text if remedy is not None else "")
+    selected = select_events(events)
+    if blame.request is not None and (change := (blame.request.at, describe_change(blame.request))) not in selected:
+        selected = tuple(sorted([change, *selected], key=lambda event: event[0]))  # Later events must not displace it.
+    return Explanation(problem, events=selected, fix=remedy.text if remedy is not None else "")
 
 
 def _has_kicked_listed_member(run: ScriptRun) -> bool:

@@ -11,9 +11,9 @@ _FIRST_ROLLING_UPDATE = "v1.12.1"
 """The first release in which the ovs-ovn DaemonSet has the RollingUpdate strategy instead of OnDelete."""
 
 
-def describe_versions(versions: Versions) -> str:
-    kubernetes = ".".join(map(str, versions.kubernetes))
-    return f"Kubernetes {kubernetes}, Kube-OVN {versions.kube_ovn}, OVS {versions.ovs}"
+def describe_versions(versions: Versions, *, has_ovs: bool = True) -> str:
+    text = f"Kubernetes {'.'.join(map(str, versions.kubernetes))}, Kube-OVN {versions.kube_ovn}"
+    return f"{text}, OVS {versions.ovs}" if has_ovs else text
 
 
 def name_versions(versions: Versions) -> str:

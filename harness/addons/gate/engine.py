@@ -58,6 +58,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.runner._explain import remedies
 from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
 from harness.util.tagged_text import find_tag
@@ -209,7 +210,10 @@ def _explain_long_stall(subject: Subject, runs: Sequence[StageRun]) -> Explanati
     if (longest := find_long_stall(runs)) is None:
         return None
     variant, summary = longest
-    stall = FailureMode(summary.verdict, "", 1, (), 1, variant, replace(summary, explanation=summary.stall_explanation))
+    explanation = summary.stall_explanation
+    if explanation is not None and not explanation.fix:
+        explanation = replace(explanation, fix=remedies.SHORTEN_STALL.text)
+    stall = FailureMode(summary.verdict, "", 1, (), 1, variant, replace(summary, explanation=explanation))
     return _rename_nodes(subject, add_step_locations(subject, stall), record=False).shortest_run.explanation
 
 

@@ -354,7 +354,9 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
         output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.output
         why = " ".join(output.split())[-200:] or "it printed nothing"
         todo = suggest_stubs(calm.missing_programs) or (
-            "" if is_playbook else "if it needs arguments, pass them after --"
+            ""
+            if is_playbook
+            else "if it needs arguments, pass them after --, or state them for the gate in ovnswap.toml"
         )
         seen = f"{path} made no changes to the lab's cluster and {ending}"
         raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)

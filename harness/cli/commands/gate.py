@@ -99,7 +99,8 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @click.option(
     "--members",
     type=click.IntRange(1, 9),
-    help="Test only this cluster size. Default: 3 and 5 members (2 and 4 before an add).",
+    help="Test only this cluster size. Default: 3 and 5 members (2 and 4 before an add); "
+    "for a script, 3 or the size in its text.",
 )
 @from_option
 @click.option(
@@ -113,12 +114,12 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @shared_option(
     "--kubernetes",
     metavar="1.20",
-    help="Test only this Kubernetes release. Default: 1.36 decides, and older releases can add warnings.",
+    help="Test only this Kubernetes release. Default: 1.36. A failure on older ones is a warning.",
 )
 @shared_option(
     "--kube-ovn",
     metavar="v1.13.15",
-    help="Test only this Kube-OVN release. Default: the current one decides, and others can add warnings.",
+    help="Test only this Kube-OVN release. Default: the current one. A failure on others is a warning.",
 )
 @shared_option(
     "--ovs",

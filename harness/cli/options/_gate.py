@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.addons.gate._config import GateConfig, find_config, load_config
+from harness.addons.gate._config import CONFIG_FILE, GateConfig, find_config, load_config
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
 from harness.cli.inputs.files import display_name
 from harness.cli.options.budget import parse_duration
@@ -121,6 +121,8 @@ class OptionResolver:
     def resolve(self, name: str) -> GateOptions:
         """Return the options for the gate's argument ``name``."""
         options, cluster, procedure = self._options, self._config.cluster, self._config.find_procedure(name)
+        if similar := self._config.find_misspelling(name):
+            print_message(f"warning: the configuration has no table for {name}, but it has one for {similar!r}")
         overridden = {stub.partition("=")[0] for stub in options.stub}
         options = replace(
             options,
@@ -138,6 +140,9 @@ class OptionResolver:
                 ovs=options.ovs or (None if options.kube_ovn else cluster.ovs),
                 froms=(self._config.locate(cluster.file),) if cluster.file else (),
             )
+            if options.froms and not Path(options.froms[0]).exists():
+                todo = f"correct the key file in {CONFIG_FILE}, or run: ovnswap collect | sh >FILE"
+                raise BadInput(f"cluster file {options.froms[0]} not found", todo=todo)
         if not options.froms:
             return _with_default_releases(options)
         spec = self._read_cluster(options.froms, options.cluster)

@@ -84,6 +84,10 @@ UPDATE_LIST_BEFORE_KICK = Remedy(
     "on this release, the leader deletes its database if NODE_IPS lists a kicked member. Upgrade Kube-OVN, or remove "
     "the address from NODE_IPS of every pod before the kick"
 )
+SHORTEN_STALL = Remedy(
+    "transfer leadership away from a member before it stops, and restart one pod at a time. If your applications "
+    "tolerate this stall, raise the gate's limit with max-stall in ovnswap.toml"
+)
 CHECK_KICK = Remedy("look up the departing member's ID in each database, and kick that ID until it is gone")
 RESTART_OR_KICK = Remedy(
     "bring each stopped member back (start and uncordon its node, and keep its files), or kick it from nb and sb"

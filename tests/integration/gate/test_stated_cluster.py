@@ -84,6 +84,9 @@ def test_new_member_that_wins_nb_election_is_tested_in_first_runs():
 def test_stated_limit_decides_about_stall_below_default_limit(limit, expected):
     code, result = gate(RESTART, "--max-stall", limit, node="kube-ovn-control-plane")
     assert (code, result["maxStallSeconds"]) == (expected, float(limit))
+    for run in result["stories"][:1]:
+        assert "delete pod" in RESTART.splitlines()[run["line"] - 1]
+        assert run["explanation"]["fix"]
     assert [replay(run) for run in result["stories"][:1]] == [ExitCode.FAILED] * (expected is ExitCode.FAILED)
 
 

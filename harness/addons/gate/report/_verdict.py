@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from textwrap import shorten
 
 from harness.addons.gate._untested_releases import describe_versions, name_versions
 from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
@@ -10,7 +11,8 @@ from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster._unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
-from harness.report._brief import Remark, list_disruptions, list_omissions
+from harness.report._brief import WIDTH, Remark, list_disruptions, list_omissions
+from harness.report.wording import format_violation
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean
 
@@ -46,22 +48,23 @@ def describe_tested(result: GateResult) -> Remark | None:
     sizes = sorted({variant.members for variant in result.tested_variants})
     members = count_noun(sizes[0], "member") if len(sizes) == 1 else f"{join_names(map(str, sizes))} members"
     first, *others = dict.fromkeys(variant.versions for variant in result.tested_variants)
-    more = f", and {len(others)} more" if others else ""
+    more = f", and {count_noun(len(others), 'other release')}" if others else ""
     return Remark("tested", f"{members} on {describe_versions(first)}{more}")
 
 
 def list_run_warnings(result: GateResult) -> list[Remark]:
     """Return the failed runs that do not fail the gate, and a warning if a tested release was not examined."""
-    warnings = [
-        Remark("warning", f"fails on {describe_versions(run.versions)}", f"fails on {name_versions(run.versions)}")
-        for run in result.other_releases
-        if run.problem
-    ]
+    warnings = []
     if stopped := sum(failure.count for failure in result.unresumable_failures):
         problem = f"cannot resume after a member fails ({count_noun(stopped, 'run')})"
         warnings.append(Remark("warning", problem, "cannot resume"))
     if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
         warnings.append(Remark("warning", unexamined))
+    for run in result.other_releases:
+        if run.problem:
+            text = f"on {describe_versions(run.versions, has_ovs=False)}, a run fails: {format_violation(run.problem)}"
+            brief = shorten(text, WIDTH - len("warning: "), placeholder="...")
+            warnings.append(Remark("warning", brief, f"fails on {name_versions(run.versions)}"))
     return warnings
 
 
@@ -96,6 +99,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
     if result.handover_runs and not result.skipped_steps:
         finished = f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}"
         yield Remark("limits", finished, count_noun(result.handover_runs, "handover"))
+    if result.subject.max_stall is not None:
+        yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:
         yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
     if result.waived_steps:
@@ -106,7 +111,6 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
 
 def _list_warnings(result: GateResult) -> Iterator[Remark]:
     stall = max(result.metrics.stall_seconds.values(), default=0.0)
-    yield from list_run_warnings(result)
     yield from list_disruptions(stall, result.metrics.skipped_handovers)
     rules = [finding.rule for finding in result.findings if finding.level == WARNING or finding.rule == NOT_REACHED]
     if rules:
@@ -118,3 +122,6 @@ def _list_warnings(result: GateResult) -> Iterator[Remark]:
         yield Remark("warning", f"{count_noun(result.exempt_runs_without_quorum, 'exempt run')} lost quorum")
     if result.step_changes and not result.approval:
         yield Remark("warning", "the steps differ from the baseline", "changed steps")
+    yield from list_run_warnings(
+        result
+    )  # A warning that followed one about another release would seem to belong to it.

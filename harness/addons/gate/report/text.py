@@ -32,6 +32,7 @@ from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster import Versions
+from harness.cluster._explanation import StepReference
 from harness.cluster._switch_restarts import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
@@ -44,6 +45,7 @@ from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
+from harness.util.tagged_text import find_tag
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
@@ -109,13 +111,25 @@ def _describe_main_cause(result: GateResult) -> str:
         failure = result.failures[0]
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
             return f"{format_location(result, failure.line, failure.file)}: {_describe_reason(failure)}"
-        return describe_cause(failure.shortest_run)
+        return _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
     if result.long_stall_description:
         step = result.long_stall_explanation.causing_step if result.long_stall_explanation is not None else None
         return f"{step}: {result.long_stall_description}" if step is not None else result.long_stall_description
     if result.errors:
         return f"{_locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
     return result.reasons[0]
+
+
+def _describe_stuck_step(failure: FailureMode) -> str:
+    """Name the change after which a step did not finish, or return "". That step is often only a wait."""
+    explanation = failure.shortest_run.explanation
+    if failure.verdict is not Verdict.STUCK or explanation is None or explanation.stopped_step is None:
+        return ""
+    changes = (find_tag(message, StepReference) for _, message in reversed(explanation.events))
+    change = next(filter(None, (explanation.causing_step, *changes)), None)
+    if change is None or change.number == explanation.stopped_step.number:
+        return ""
+    return f"{change}: after it, step {explanation.stopped_step.number} did not finish: {explanation.stop_reason}"
 
 
 def suggest_next_command(result: GateResult) -> str:

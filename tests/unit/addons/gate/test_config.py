@@ -131,6 +131,19 @@ def test_misspelled_file_name_gets_warning(project, monkeypatch):
     assert "ops/restart.sh" in ovnswap("gate", "guarded:add").stderr
 
 
+@pytest.mark.parametrize(("key", "is_reported"), [("guarded:remvoe", True), ("guarded:replace", False)])
+def test_misspelled_procedure_name_gets_warning(project, monkeypatch, key, is_reported):
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
+    (project / "ovnswap.toml").write_text(f'[procedures."{key}"]\nmembers = 3\n')
+    assert (key in ovnswap("gate", "guarded:remove").stderr) is is_reported
+
+
+def test_missing_cluster_file_is_reported_with_its_key(project):
+    (project / "ovnswap.toml").write_text('[cluster]\nfile = "absent.txt"\n')
+    error = error_of(ovnswap("gate", "guarded:remove"), BadInput)
+    assert mentions(f"{error.seen} {error.todo}", "absent.txt", "ovnswap.toml")
+
+
 @pytest.mark.parametrize(
     ("text", "subject"),
     [
