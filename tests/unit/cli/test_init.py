@@ -23,7 +23,7 @@ def test_init_creates_passing_scenario_and_ci_files(tmp_path: Path) -> None:
     assert result.exit_code == 0
     command = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "scenarios/test_replace.py"]
     assert "1 passed" in subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
-    assert result.stdout.count("written: ") == 9
+    assert result.stdout.count("written: ") == 10
     assert len(corpus.load(shipped_path("scenarios/corpus"))) > 50, "the gate's corpus is part of the package"
     assert (tmp_path / "ci" / "gate.sh").stat().st_mode & 0o100
     workflow = (tmp_path / ".github" / "workflows" / "ovnswap-gate.yaml").read_text()
