@@ -175,7 +175,11 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     """
     if not details:
         verdict = short_verdict_line(rehearsal)
-        return [*_evidence_lines(rehearsal), verdict, *conclusion_lines(rehearsal), _suggest_next_command(rehearsal)]
+        conclusion = [verdict, *conclusion_lines(rehearsal)]
+        if find_worst_failure(rehearsal) is not None:  # A failure ends with its verdict, its cause and its replay.
+            _, cause, *releases = conclusion
+            conclusion = [*releases, verdict, cause]
+        return [*_evidence_lines(rehearsal), *conclusion, _suggest_next_command(rehearsal)]
     tally = rehearsal.tally
     lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
     if passed and (gaps := describe_gaps(rehearsal)):

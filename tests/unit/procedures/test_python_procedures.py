@@ -26,6 +26,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import Oracle, Verdict
+from harness.runner._explain import remedies
 from tests.support.cli import SIM, error_message, ovnswap
 from tests.support.paths import ROOT
 
@@ -348,7 +349,7 @@ def test_gate_fails_missing_kick_and_prints_working_replay_command(subject: str)
     save_plan("procs.ours:remove_nb_only", code=ExitCode.REFUSED)
     result = ovnswap("gate", subject, *FEW)
     assert result.exit_code == ExitCode.FAILED
-    assert "ONE-DATABASE" in result.stdout
+    assert remedies.KICK_DEPARTING.text in " ".join(result.stdout.split())
     replay = next(line for line in result.stdout.splitlines() if "ovnswap rehearse " in line)
     assert ovnswap(*shlex.split(replay.partition("ovnswap ")[2])).exit_code == ExitCode.FAILED
 

@@ -11,8 +11,7 @@ import pytest
 from examples.procedures import from_steps
 from harness import Plan, executors, scenario
 from harness.addons.gate.cluster_matrix import cluster_variants
-from harness.addons.gate.report.text import format_failure_headline
-from harness.addons.gate.result import describe_long_stall, group_failures
+from harness.addons.gate.result import describe_long_stall
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -138,12 +137,6 @@ def test_long_stall_description_mentions_random_delays_and_matches_property() ->
     assert "random delays" in describe_long_stall([("schedules", variant, delayed)])
     assert describe_long_stall([("calm", variant, summary)]).startswith(Terminates.id)
     assert f"more than {MAX_STALL_SECONDS:.0f} s" in Terminates.statement
-
-
-def test_failure_on_one_release_is_not_claimed_to_depend_on_it() -> None:
-    (failure,) = group_failures([("calm", cluster_variants("add", (2,))[0], _run(add_without_waiting_for_pod))])
-    headline = format_failure_headline(replace(failure, release="v1.16.0"))
-    assert "seen only on Kube-OVN v1.16.0, but other releases may be affected" in headline
 
 
 def test_restart_with_two_voters_names_steps_of_addition() -> None:

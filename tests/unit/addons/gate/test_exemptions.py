@@ -114,5 +114,7 @@ def test_gate_fails_program_that_keeps_old_files_of_new_node(tmp_path: Path) -> 
     text = (RUNBOOKS_DIR / "operators/replace.zh.md").read_text(encoding="utf-8")
     (path := tmp_path / "replace.md").write_text(text.replace("ssh sh-m4 rm", "ssh sh-m4 ls"), encoding="utf-8")
     subject = Subject.program(str(path), path.read_bytes(), THREE_MEMBERS, ())
-    result = gate_program(subject, replace(SINGLE_RUN, runs=12))
+    result = gate_program(
+        replace(subject, max_stall=90), replace(SINGLE_RUN, runs=12)
+    )  # The runbook can also stall sb.
     assert [bool(failure.variant.node_with_old_files) for failure in result.failures] == [True]

@@ -42,9 +42,10 @@ def format_briefly(*results: GateResult) -> list[str]:
 
 
 def assert_is_short_sample(lines: list[str]) -> None:
-    assert len(lines) <= 6, lines
+    assert len(lines) <= 7, lines
     assert max(map(len, lines)) <= 100, lines
-    assert [line.split(":")[0] for line in (*lines[:2], lines[-1])] == ["verdict", "sample", "next"]
+    first, *remarks, last = (line.split(":")[0] for line in lines)
+    assert (first, "sample" in remarks, last) == ("verdict", True, "next")
 
 
 def remove_and_notify(view, name):

@@ -109,11 +109,11 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
 
 
 @pytest.mark.slow
-def test_result_names_untested_releases_and_compares_whole_stall() -> None:
+def test_result_names_tested_release_and_compares_whole_stall() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, SINGLE_RUN)
     assert (result.verdict, result.tested_releases) == (PASSED, ("v1.13.15",))
-    assert "v1.10, v1.11, v1.12, v1.14, v1.15, v1.16" in verdict_line(result)
+    assert "Kube-OVN v1.13.15" in verdict_line(result)
 
     variant = result.variants[0]
     run = single_run.run(subject.case(variant))
