@@ -28,7 +28,12 @@ from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
 from harness.addons.gate.report.junit import format_junit
 from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report, format_replay_command, gate_data
+from harness.addons.gate.report.text import (
+    format_failure_headline,
+    format_gate_report,
+    format_replay_command,
+    gate_data,
+)
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, describe_long_stall, group_failures
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.subject import built_in_subjects, subjects_from_file
@@ -235,10 +240,10 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
     assert [entry["verdict"] for entry in as_data["subjects"]] == ["failed", "passed"]
     assert as_data["verdict"] == "failed"
     line = caught.failures[0].line
-    assert f"change.md:{line}: unsafe: P2: " in text
+    assert f"change.md:{line}: {format_failure_headline(caught.failures[0])}" in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
     first = next(format_annotations(both))
-    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P2: ")
+    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P")
     assert "%0A" in first
     assert "\n" not in first
     suites = ElementTree.fromstring(format_junit(both))

@@ -67,7 +67,7 @@ def test_lint_reports_exactly_expected_errors(name: str) -> None:
     (parsed,) = runbook.read_runbook(data, name, view, cluster.node, lab=True)
     findings = lint(parsed, view)
     assert {finding.rule for finding in findings if finding.level == ERROR} == EXPECTED_ERRORS[name]
-    warnings = {"chart-after.sh": {"CHART-LATER"}, "applied.md": {"NOT-TRIED"}}
+    warnings = {"chart-after.sh": {"CHART-LATER", "ROLLOUT-UNAWAITED"}, "applied.md": {"NOT-TRIED"}}
     reported = {finding.rule for finding in findings if finding.level == "warning"}
     without_backup = ("out-wrong-id.md", "out-same-id.txt", "node-gone.md", "inside-a-pod.md", "chart-after.sh")
     assert reported == warnings.get(name, set()) | ({"NO-BACKUP"} if name in without_backup else set())
