@@ -1,7 +1,7 @@
 """The clusters with a known hazard, which get an early fault-free run so that the verdict does not depend on luck.
 
-The hazards are an old node that leads, old database files on the new node, and a new member that becomes the leader of
-nb while the other pods' NODE_IPS does not list it.
+The hazards are an old node that is the leader, old database files on the new node, and a new member that becomes the
+leader of nb while the other pods' NODE_IPS does not list it.
 """
 
 from __future__ import annotations

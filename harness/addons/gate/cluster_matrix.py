@@ -72,7 +72,7 @@ class ClusterVariant:
         known_failure: The name of the known failure that this cluster reproduces, if any.
         base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
         node_with_old_files: A spare node that is a former member and still has its database files, or "".
-        chosen_leader: A member that leads both databases at the start, or "".
+        chosen_leader: The initial leader of both databases, or "".
         next_nb_leader: A spare node that wins its first election in nb, or "".
     """
 

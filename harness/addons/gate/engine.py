@@ -289,6 +289,13 @@ class StageRunner:
         """The runs that are not exempt."""
         return [run for run in self._runs if not self._get_exemption(run)]
 
+    @property
+    def is_healthy_without_faults(self) -> bool:
+        """Whether there were fault-free runs, and none of them failed or stalled writes for too long."""
+        runs = [(variant, summary) for _, variant, summary in self._runs if not summary.case.hits]
+        has_failure = any(is_failed_run(summary, variant) for variant, summary in runs)
+        return bool(runs) and not has_failure and find_long_stall(self._runs) is None
+
     def run_cases(
         self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case] = ()
     ) -> None:

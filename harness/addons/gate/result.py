@@ -14,7 +14,7 @@ from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks.lint import LintFinding
+from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster._explanation import Explanation
 from harness.cluster._switch_restarts import SwitchRestarts, find_worst_restarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -26,6 +26,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import describe_failure, failure_key
+from harness.rehearsal.verdict import MAX_STALL_SECONDS as MAX_STALL_SECONDS  # noqa: PLC0414
 from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 
@@ -65,6 +66,8 @@ class FailureMode:
     """The reason why the runs of this group are exempt, or "" if they count against the procedure."""
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
+    release: str = ""
+    """Always "". Like ``affected_releases``, it exists only for programs that were written for earlier releases."""
     file: str = ""
     """The file that ``line`` refers to, such as a called script or a Python module, or "" for the runbook itself."""
     simulated_recording: Recording | None = None
@@ -81,6 +84,7 @@ class FailureMode:
     """
     ovs_bug: str = ""
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
+    affected_releases: tuple[str, ...] = ()
 
     @property
     def is_confirmed(self) -> bool:
@@ -238,6 +242,11 @@ class GateResult:
     @property
     def errors(self) -> tuple[LintFinding, ...]:
         return select_errors(self.findings, strict=self.strict)
+
+    @property
+    def root_cause_findings(self) -> tuple[LintFinding, ...]:
+        """The lint errors that predict a failure without any fault. They do not affect the reported cause."""
+        return tuple(finding for finding in self.errors if finding.rule in ROOT_CAUSE_RULES)
 
     def rate_findings(self, findings: Iterable[LintFinding]) -> tuple[LintFinding, ...]:
         """Return ``findings`` at the levels that they have in this result. If the file ran, its runs decide."""
