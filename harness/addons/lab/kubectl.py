@@ -482,10 +482,10 @@ class InProcessKubectl:
 
     # -- waits --------------------------------------------------------------------------------------------------------
 
-    def _resolve_targets(self, args: KubectlArguments) -> list[RequestTarget]:
+    def _resolve_targets(self, args: KubectlArguments, *, may_be_absent: bool = False) -> list[RequestTarget]:
         """Resolve ``KIND NAME...``, ``KIND/NAME`` or ``KIND`` with a selector, and check that each object exists.
 
-        With ``--ignore-not-found``, skip that check, because kubectl sends its request anyway.
+        With ``may_be_absent`` or ``--ignore-not-found``, skip that check, because kubectl does not fail then.
         """
         resource, name, extra = parse_resource(args.names[1:])
         names = [entry.removeprefix(args.names[1].removesuffix(name)) for entry in (name, *extra)] if name else []
@@ -499,7 +499,7 @@ class InProcessKubectl:
         ]
         targets = [RequestTarget(resource, namespace, entry) for entry in names]
         self._fall_back_if(not targets or (extra and "/" in args.names[1]))
-        if "ignore-not-found" not in args.options:
+        if not may_be_absent and "ignore-not-found" not in args.options:
             for target in targets:
                 self._get_object(target)
         return targets
@@ -523,8 +523,16 @@ class InProcessKubectl:
             is_seen = item["status"].get("observedGeneration", generation) == generation
             return bool(is_seen and value.lower() == (condition["value"] or "true").lower())
 
+        is_deletion = condition["name"] is None
+        targets = self._resolve_targets(args, may_be_absent=is_deletion)
+        if is_deletion and targets:  # kubectl succeeds without output for an object that is already gone.
+            listed = self._objects.list_objects(targets[0].resource, targets[0].namespace)
+            existing = {item["metadata"]["name"] for item in listed}
+            targets = [target for target in targets if target.name in existing]
+            if not targets:
+                return _success_result("")
         lines = list[str]()
-        for target in self._resolve_targets(args):
+        for target in targets:
             if not await self._wait_for_state(target, deadline - self._objects.clock.now(), is_met):
                 name = f"{target.resource.name}/{target.name}"
                 error = f"error: timed out waiting for the condition on {name}\n"

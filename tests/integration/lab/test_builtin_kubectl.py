@@ -60,6 +60,7 @@ SCRIPT_COMMANDS = (
     KubectlCase(
         f"p={FIRST_POD}; {KUBECTL} delete pod ${{p#pod/}} --wait=false; {KUBECTL} wait $p --for=delete", "condition met"
     ),
+    KubectlCase(f"{KUBECTL} wait pod/missing --for=delete --timeout=5s; echo code $?", "code 0"),
     KubectlCase("kubectl ko nb status"),
     KubectlCase("kubectl ko nb status | grep -q Role; echo ${PIPESTATUS[*]}", "141 0"),
     KubectlCase("kubectl ko sb dbstatus"),
