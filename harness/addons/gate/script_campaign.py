@@ -86,6 +86,10 @@ MISSING_DEPENDENCY = re.compile(
     rf"{NO_PROGRAM.pattern}|^(?:(?:ba)?sh|sed|python3?|error): .*[Nn]o such file or directory.*"
 )
 """Output that indicates that a script needs a program or file that the lab does not have."""
+_STATE_INPUTS = (
+    "if it needs arguments, pass them after --, or state them for the gate in ovnswap.toml. If it needs your node "
+    "names, pass a cluster file with --from"
+)
 FAILED_CALL = "failed-call"
 """The fault that makes one call of the script fail."""
 DEFAULT_FAULT_RUNS = 12
@@ -353,11 +357,7 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
         is_playbook = "PLAY RECAP" in calm.output  # The lab prints the failed task or unmatched group last.
         output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.output
         why = " ".join(output.split())[-200:] or "it printed nothing"
-        todo = suggest_stubs(calm.missing_programs) or (
-            ""
-            if is_playbook
-            else "if it needs arguments, pass them after --, or state them for the gate in ovnswap.toml"
-        )
+        todo = suggest_stubs(calm.missing_programs) or ("" if is_playbook else _STATE_INPUTS)
         seen = f"{path} made no changes to the lab's cluster and {ending}"
         raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
 

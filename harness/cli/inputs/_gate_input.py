@@ -131,10 +131,10 @@ class GateInput:
             with suppress(BadInput):
                 if not is_document and (idle := gate_idle_program(program, settings)):
                     return [idle]
-            if isinstance(self.parse_error, UnreachedChanges):
+            if is_document or isinstance(self.parse_error, UnreachedChanges):
                 print_message(f"note: {error}")
                 raise self.parse_error from None
-            raise (self.parse_error if is_document else error) from error
+            raise error
         if is_document:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         if program.arguments:  # The user has stated how the program runs, so no other method may replace that.

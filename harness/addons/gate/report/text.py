@@ -125,6 +125,8 @@ def _describe_stuck_step(failure: FailureMode) -> str:
     explanation = failure.shortest_run.explanation
     if failure.verdict is not Verdict.STUCK or explanation is None or explanation.stopped_step is None:
         return ""
+    if explanation.causing_step is None and not explanation.fix:
+        return ""  # The explanation found no cause, so its events are only the most recent changes.
     changes = (find_tag(message, StepReference) for _, message in reversed(explanation.events))
     change = next(filter(None, (explanation.causing_step, *changes)), None)
     if change is None or change.number == explanation.stopped_step.number:
