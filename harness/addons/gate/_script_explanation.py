@@ -29,8 +29,8 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
         events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)
-    if remedy is None and _has_kicked_listed_member(run):
-        remedy = remedies.UPDATE_LIST_BEFORE_KICK
+    if run.container_actions and _has_kicked_listed_member(run):
+        remedy = remedies.UPDATE_LIST_BEFORE_KICK  # Any later violation only follows from the deleted database.
     if run.stall is not None:
         problem, remedy = run.verdict[1][0], remedy or remedies.SHORTEN_STALL
         if election := _find_unlisted_nb_leader(run):

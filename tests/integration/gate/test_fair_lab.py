@@ -17,6 +17,7 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
+from harness.runner._explain import remedies
 from harness.runner._explain.remedies import CHECK_BEFORE_STOP
 from tests.support.cli import error_of, ovnswap
 from tests.support.gate_programs import in_a_sandbox
@@ -132,7 +133,7 @@ def test_following_fix_removes_stall_of_old_northd(tmp_path):
     seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).stall)
     assert "cluster/failure-test transfer-leadership" in explain_script_failure(stalled).fix
     assert stalled.suspect_change in stalled.changes
-    assert explain_script_failure(replace(stalled, pod_stops=())).fix == ""
+    assert explain_script_failure(replace(stalled, pod_stops=())).fix == remedies.SHORTEN_STALL.text
     assert run(correct, seed).verdict[1] == ()
 
 
