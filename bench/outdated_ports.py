@@ -1,10 +1,10 @@
-"""Measure the check for outdated ports on real servers with an election timer of 5 s.
+"""Measure the checks of ports on real servers with an election timer of 5 s.
 
     python -m bench.outdated_ports [PORTS]
 
-All PORTS (default: 60,000) are on one switch and in one port group, and every tenth one has lost its pod. The lab's API
-server generates the pods and IP objects on request. ovn-northd is paused. The benchmark exits with 1 if the step causes
-an election or deletes the wrong ports.
+All PORTS (default: 60,000) are on one switch and in one port group, and every tenth one has lost its pod. One in 30
+belongs to a node instead. The lab's API server generates these nodes, the pods and the IP objects on request.
+ovn-northd is paused. The benchmark exits with 1 if a check causes an election, or if the step deletes the wrong ports.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import tempfile
 import time
 from collections import Counter
 from contextlib import closing
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from unittest import mock
@@ -27,7 +28,8 @@ from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import Versions
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations._port_checks import read_backup_ports
+from harness.operations._node_stop import StopRequest, check_cluster_stop
+from harness.operations._port_checks import read_backup_ports, verify_ports
 from harness.procedures.steps import RemoveOutdatedPorts
 from harness.procedures.steps._port_client import find_suspects
 from tests.support.operations.pod_ports import NB, PORTS, SWITCH, RealPodPorts, build_pod, build_port, derive_mac
@@ -46,12 +48,16 @@ IP_DEFINITION = {
 }
 
 
-def insert_ports(ports: RealPodPorts, node: str, pods: list[tuple[str, str]]) -> None:
+def build_node_port(name: str, ip: str) -> dict:
+    return {**build_port(name, ip), "name": f"node-{name}", "external_ids": ["map", [["vendor", "kube-ovn"]]]}
+
+
+def insert_ports(ports: RealPodPorts, node: str, rows: list[dict]) -> None:
     ports.transact(node, {"op": "insert", "table": "Port_Group", "row": {"name": SWITCH}})
-    for start in range(0, len(pods), 2000):
+    for start in range(0, len(rows), 2000):
         inserts = [
-            {"op": "insert", "table": PORTS, "uuid-name": f"p{number}", "row": build_port(*pod)}
-            for number, pod in enumerate(pods[start : start + 2000])
+            {"op": "insert", "table": PORTS, "uuid-name": f"p{number}", "row": row}
+            for number, row in enumerate(rows[start : start + 2000])
         ]
         references = ["set", [["named-uuid", insert["uuid-name"]] for insert in inserts]]
         attach = {"op": "mutate", "where": [["name", "==", SWITCH]], "mutations": [["ports", "insert", references]]}
@@ -67,17 +73,30 @@ def build_object(kind: str, name: str, ip: str) -> dict:
     return pod
 
 
-def serve_pods(pods: list[tuple[str, str]]):
-    """Return a patch that generates the cluster-wide lists. The lab's scheduler cannot handle this many pods."""
+def build_node(name: str, ip: str) -> dict:
+    annotations = build_pod(name, ip)["metadata"]["annotations"]
+    status = {"addresses": [{"type": "InternalIP", "address": ip}], "conditions": [{"type": "Ready", "status": "True"}]}
+    metadata = {"name": name, "annotations": {**annotations, "padding": "x" * 10_000}}
+    return {"metadata": metadata, "spec": {}, "status": status}
+
+
+def serve_objects(pods: list[tuple[str, str]], nodes: list[tuple[str, str]]):
+    """Return a patch that generates the cluster-wide lists. The lab's scheduler cannot handle this many objects."""
     list_stored = RequestHandlers.list_objects
 
     def list_objects(handlers, target, options):
-        if target.namespace or target.resource.kind not in ("Pod", "IP") or "limit" not in options.query:
+        kind, is_paged = target.resource.kind, "limit" in options.query
+        if kind == "Node" and not any(options.query.get(key) for key in ("labelSelector", "fieldSelector")):
+            stored = [] if is_paged else list_stored(handlers, target, options)["items"]
+            objects, build = nodes, build_node
+        elif not target.namespace and kind in ("Pod", "IP") and is_paged:
+            stored, objects, build = [], pods, partial(build_object, kind)
+        else:
             return list_stored(handlers, target, options)
         start = int(options.query.get("continue") or 0)
-        end = start + int(options.query["limit"])
-        items = [build_object(target.resource.kind, *pod) for pod in pods[start:end]]
-        return {"items": items, "metadata": {"continue": str(end) if end < len(pods) else ""}}
+        end = start + int(options.query.get("limit") or len(objects))
+        items = [*stored, *(build(*item) for item in objects[start:end])]
+        return {"items": items, "metadata": {"continue": str(end) if end < len(objects) else ""}}
 
     return mock.patch.object(RequestHandlers, "list_objects", list_objects)
 
@@ -86,8 +105,21 @@ def read_peak_mib() -> int:
     return int(re.search(r"VmHWM:\s+(\d+)", Path("/proc/self/status").read_text())[1]) // 1024
 
 
-def measure(kubeconfig: Path, uid: str, backup: Path | None) -> None:
-    """Run the preview of ``backup``, or else the step, and print its cost. This runs in a process of its own."""
+def run_check(name: str, executor: KubernetesExecutor, backup: Path, worker: str) -> str:
+    if name == "preview":
+        return f"{len(find_suspects(executor, read_backup_ports(backup))[0])} suspects"
+    if name == "step":
+        return RemoveOutdatedPorts().act(executor, executor.view()).text.splitlines()[0]
+    if name == "verify":
+        return verify_ports(executor.view(), executor)[0].seen
+    if name == "permanent, without logs":  # The logs of a machine that is down cannot be listed.
+        executor.list_logs = lambda _node: None
+    last = check_cluster_stop(executor, StopRequest((worker,), is_permanent=True))[-1]
+    return f"{last.verdict}: {last.seen}"
+
+
+def measure(name: str, kubeconfig: Path, uid: str, backup: Path, worker: str) -> None:
+    """Run the check ``name``, and print its cost. This runs in a process of its own."""
     api, _ = open_api(kubeconfig, KUBECONFIG_NAME, uid)
     counts = Counter()
 
@@ -99,14 +131,11 @@ def measure(kubeconfig: Path, uid: str, backup: Path | None) -> None:
         return call
 
     with closing(KubernetesExecutor(api, discovery.find(api, uid, "kube-system"))) as executor:
-        executor.acquire("benchmark")
-        view = executor.view()
+        if name == "step":
+            executor.acquire("benchmark")
         api.request, pod_exec.run = count_calls("requests", api.request), count_calls("execs", pod_exec.run)
         started, initial_mib = time.monotonic(), read_peak_mib()
-        if backup is None:
-            result = RemoveOutdatedPorts().act(executor, view).text.splitlines()[0]
-        else:
-            result = f"preview of {len(find_suspects(executor, read_backup_ports(backup))[0])} ports"
+        result = f"{name}: {run_check(name, executor, backup, worker)}"
         seconds = time.monotonic() - started
         print(f"{result}: {seconds:.0f} s, {dict(counts)}, peak MiB {initial_mib} -> {read_peak_mib()}", flush=True)
 
@@ -128,22 +157,25 @@ def run_with_writes(ports: RealPodPorts, node: str, *arguments: object) -> None:
 def main() -> int:
     count = int(sys.argv[1]) if sys.argv[1:] else 60_000
     pods = [(f"web-{number:016}", str(ipaddress.ip_address("10.16.0.2") + number)) for number in range(count)]
+    nodes = [(f"worker-{number}", ip) for number, (_, ip) in enumerate(pods[: count // 30])]
+    pods = pods[len(nodes) :]
     live = [pod for number, pod in enumerate(pods) if number % 10]
-    spec = ClusterSpec(versions=Versions((1, 30), "v1.13.15", "3.1"), time_scale=1.0)
+    spec = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.14.41", "3.1"), time_scale=1.0)
     with closing(create_cluster("ovsdb", spec)) as lab, tempfile.TemporaryDirectory() as directory:
         for node in spec.node_names()[: spec.members]:
             lab.control_northd(node, "pause")
         ports = RealPodPorts(lab)
-        insert_ports(ports, lab.view().leader(NB)[0], pods)
+        rows = [*(build_node_port(*node) for node in nodes), *(build_port(*pod) for pod in pods)]
+        insert_ports(ports, lab.view().leader(NB)[0], rows)
         backup = Path(lab.backup(NB, lab.view().leader(NB)[0]).text)
-        with closing(ApiServer(lab)) as server, serve_pods(live):
+        with closing(ApiServer(lab)) as server, serve_objects(live, nodes):
             with lab.guard():
                 lab.kube.store.create("CustomResourceDefinition", "", IP_DEFINITION)
             kubeconfig = Path(directory) / "config"
             server.write_kubeconfig(kubeconfig)
             node, before = lab.wait(lambda: lab.view().leader(NB), 60, "a leader")
-            for file in (backup, None):
-                run_with_writes(ports, node, kubeconfig, server.cluster_uid(), file)
+            for name in ("preview", "step", "verify", "permanent, with logs", "permanent, without logs"):
+                run_with_writes(ports, node, name, kubeconfig, server.cluster_uid(), backup, spec.node_names()[-1])
         _, after = lab.wait(lambda: lab.view().leader(NB), 60, "a leader")
         is_correct = set(ports.read_ports()) == {f"{name}.default" for name, _ in live}
     print(f"nb term {before.term} -> {after.term}, timer {after.election_timer} ms; correct ports remain: {is_correct}")

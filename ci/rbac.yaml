@@ -4,7 +4,7 @@
 #   ovnswap-operate   Run a procedure.
 #   ovnswap-clean     Create the pod that moves a node's database files aside, and the pod of `verify --canary`.
 #   ovnswap-logs      Optional: show the last log lines of a pod that keeps restarting.
-#   ovnswap-ports     Optional: find the outdated ports that a restore or a recovery brings back.
+#   ovnswap-ports     Optional: compare the ports in nb with pods and subnets, in `verify` and after a restore or a recovery.
 #
 # If ovn-central runs in another namespace, such as cozy-kubeovn, change each `namespace: kube-system` below. Then run:
 #
@@ -145,7 +145,7 @@ rules:
     resources: [pods]
     verbs: [list]
   - apiGroups: [kubeovn.io]
-    resources: [ips, vips]
+    resources: [ips, vips, subnets]
     verbs: [list]
   - apiGroups: [kubevirt.io]
     resources: [virtualmachines]

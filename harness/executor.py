@@ -270,7 +270,7 @@ class PortAccess(Protocol):
         """Send a read-only transaction to the nb server on node ``via``. The reply contains the results as JSON."""
 
     def delete_ports(self, via: str, transaction: bytes) -> Reply:
-        """Send a transaction that deletes ports. The reply also fails if the outcome is unknown."""
+        """Send a transaction that deletes or changes ports. The reply also fails if the outcome is unknown."""
 
     def list_port_owners(self, resource: OwnerResource) -> Iterable[Mapping[str, Any]] | None:
         """Return the current objects of ``resource`` in all namespaces, or None if the user may not list them."""

@@ -55,6 +55,20 @@ def classify_port(port: SwitchPort, owners: PortOwners) -> SuspectPort | None:
     return _classify_without_pod(port, owner, owners)
 
 
+def find_wrong_pin(port: SwitchPort, owners: PortOwners) -> SuspectPort | None:
+    """Return the reason to release the port of a virtual machine from its nodes, or None if there is none.
+
+    During a migration, the machine has a pod on each of the two nodes that its port names.
+    """
+    owner = port.external_ids.get("pod", "")
+    is_machine = owner in owners.machine_nodes or owner in owners.machines
+    if not (is_managed(port) and is_machine) or OwnerResource.PODS in owners.denied:
+        return None
+    if wrong_nodes := sorted(set(port.pinned_nodes) - owners.machine_nodes.get(owner, set())):
+        return SuspectPort(port, f"it is pinned to {', '.join(wrong_nodes)}, where its virtual machine does not run")
+    return None
+
+
 def _classify_infrastructure_port(port: SwitchPort, owners: PortOwners) -> SuspectPort | None:
     if port.name.startswith(NODE_PORT_PREFIX) and OwnerResource.NODES not in owners.denied:
         node = owners.nodes.get(port.name)

@@ -21,6 +21,10 @@ class SymptomKind(Enum):
     """``kubectl ko`` found no pod with the leader label, and no later status shows a leader."""
     SECOND_NETWORK = auto()
     """The servers use addresses other than those of their pods."""
+    EMPTY_NB = auto()
+    """nb has no ports, although nodes or pods have allocated interfaces."""
+    UNREAD_PORTS = auto()
+    """The query for the ports in nb failed."""
 
 
 class Symptom(NamedTuple):

@@ -43,6 +43,7 @@ class BaseMachine(ABC):
         delayed_starts: The number of container starts that were delayed.
         forced_readiness: The result that a fault forces the readiness probe to return, or None.
         false_probe_results: The number of forced probe results that differed from the real result.
+        has_run_central: Whether an ovn-central container has ever started here. Its logs outlive its database files.
         first_ids: The prefixes of the first server and cluster IDs that this node generates. They make a lab show the
             same short IDs as the user's cluster. See :meth:`harness.cluster.spec.ClusterSpec.first_ids`.
     """
@@ -54,6 +55,7 @@ class BaseMachine(ABC):
         self.start_delay = 0.0
         self.forced_readiness: bool | None = None
         self.delayed_starts = self.false_probe_results = 0
+        self.has_run_central = False
         self.first_ids: dict[str, str] = {}
 
     def raft_address(self, database: Database) -> str:
@@ -253,6 +255,7 @@ class BaseRuntime(ABC, Generic[M, C]):
     def _start_container(self, machine: M, pod: Pod, exited: Callable[[int], None]) -> None:
         self._delayed_starts.pop(pod.name, None)
         if machine.powered:
+            machine.has_run_central = True
             self.containers[pod.name] = self._create_container(machine, pod, partial(self._on_exit, pod.name, exited))
 
     def _on_exit(self, pod: str, exited: Callable[[int], None], code: int) -> None:

@@ -1,4 +1,4 @@
-"""Read the logs, pod messages and certificate dates of a live cluster."""
+"""Read the evidence of a live cluster that its view lacks: logs, pod messages, certificate dates and an empty nb."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ from harness.cluster._evidence import (
 )
 from harness.cluster._log_lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
 from harness.cluster.start_failure import PodLog, find_start_failures
+from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.errors import OvnswapError
 from harness.operations._pod_evidence import LOG_FILES, PodOutput, read_pods
+from harness.operations._served_cluster import describe_empty_nb
 from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
 
 if TYPE_CHECKING:
@@ -42,7 +45,7 @@ def add_evidence(
     """Return ``view`` with the abnormal messages of its ovn-central pods, and the state of their certificates.
 
     If ``has_started`` is set, errors count as warnings. The fault that stopped a run has usually left errors in the
-    logs, and they must not delay resuming or rolling back an incomplete change.
+    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb.
     ``accepted`` is stored in the view.
     """
     responding = {node for database in DATABASES for node, _ in view.statuses(database)}
@@ -66,11 +69,20 @@ def add_evidence(
     return replace(
         view,
         accepted=accepted,
+        symptoms=view.symptoms if has_started else (*view.symptoms, *_query_ports(executor, view)),
         logs=tuple(logs),
         evidence=drop_repetitions(evidence),
         certificates=tuple(filter(None, dates)),
         chains=tuple(chain for output in outputs for chain in output.parse_chains()),
     )
+
+
+def _query_ports(executor: KubernetesExecutor, view: ClusterView) -> Iterator[Symptom]:
+    try:
+        if missing := describe_empty_nb(view, executor):
+            yield Symptom(SymptomKind.EMPTY_NB, "the leader of nb", missing)
+    except OvnswapError as error:
+        yield Symptom(SymptomKind.UNREAD_PORTS, "the leader of nb", error.seen)
 
 
 def _limit_to_warning(item: Evidence) -> Evidence:

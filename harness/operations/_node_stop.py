@@ -13,6 +13,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import Locked
 from harness.operations import connection
+from harness.operations._deletion_evidence import DeletionEvidenceReader
 from harness.operations._evidence import add_evidence
 from harness.operations.history import unfinished_change
 from harness.procedures._node_stop import check_live_stop, check_stop_quickly, prepare_stop
@@ -51,7 +52,8 @@ def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> li
     if request.is_permanent:
         view = replace(executor.view(), accepted=request.accepted)
         _, runs = connection.read_lock(executor)
-        checks = check_deletion(view, resolve_nodes(view, request.names), executor.files, runs)
+        nodes, reader = resolve_nodes(view, request.names), DeletionEvidenceReader(executor, view)
+        checks = check_deletion(view, nodes, executor.files, runs=runs, read_evidence=reader.read)
         if (change := unfinished_change(executor, view)) is not None and not change.is_reservation:
             seen = f"a change is in progress or unfinished: {change.seen}"
             checks.append(Check(LOCK, REFUSED, seen, "it may still need the node, or be rolled back", change.command))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, health
 from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster._deletion_evidence import DeletionEvidence
 from harness.cluster._file_source import FileSource
 from harness.cluster.database_copy import copies_ahead
 from harness.cluster.file_reading import database_for_file
@@ -16,12 +17,19 @@ from harness.cluster.run_record import DONE, RunRecord
 from harness.procedures.recover_errors import format_node_script
 from harness.util.quoting import clean, word
 
+EvidenceReader = Callable[[Node], DeletionEvidence]
+
 _LAST_COPY = "LAST-COPY"
 _RISK = "if the members have lost their disks and started empty databases, this machine may have the only copy"
 
 
 def check_files_before_deletion(
-    view: ClusterView, node: Node, files: NodeFiles | None, runs: Sequence[RunRecord]
+    view: ClusterView,
+    node: Node,
+    files: NodeFiles | None,
+    runs: Sequence[RunRecord],
+    *,
+    read_evidence: EvidenceReader | None = None,
 ) -> Check:
     """Check that deleting ``node`` destroys no data that the running databases may lack. Both must have a leader."""
     files = files or NodeFiles(node.name, None)
@@ -38,10 +46,17 @@ def check_files_before_deletion(
             _LAST_COPY, WARN, seen, "the other members had the data when that run ended", hosts=(node.address,)
         )
     if files.names is None or files.source is not FileSource.VERIFIED:
-        causes = [f" ({problem.error})" for problem in files.problems if not problem.name]
-        seen = f"cannot verify that {node.name} has no database files{''.join(causes)}"
+        causes = [problem.error for problem in files.problems if not problem.name]
+        if files.names is None and read_evidence is not None:
+            evidence = read_evidence(node)
+            if not (doubt := _find_doubt(view, node, evidence, runs=runs)):
+                return _allow_worker(node, evidence)
+            causes = [doubt]
+        seen = f"cannot verify that {node.name} has no database files" + "".join(f" ({cause})" for cause in causes)
         recheck = f"ovnswap check stop {word(node.name)} --permanent cluster.txt"
         fix = f"list its files and check again: {describe}; {recheck}" if node.ready else "start the node again"
+        if view.from_input:
+            fix = f"use --backend kube, which recognizes a worker, or {fix}"
         return _refuse_unless_accepted(view, node, seen, fix)
     if not names:
         return Check(_LAST_COPY, OK, f"{node.name} has no database files")
@@ -51,12 +66,35 @@ def check_files_before_deletion(
     return Check(_LAST_COPY, WARN, seen, "they will be deleted with the machine", hosts=(node.address,))
 
 
+def _find_doubt(view: ClusterView, node: Node, evidence: DeletionEvidence, runs: Sequence[RunRecord]) -> str:
+    """Return the reason why ``node``, whose files are unknown, may hold the only copy, or "" if there is none."""
+    if evidence.has_server_logs:
+        return "its logs show that it has run ovn-central"
+    if node in view.labelled():
+        return f"it has the label {view.label[0]}"
+    if any(node.name in (run.node, run.spare, *run.members) for run in runs):
+        return "a recorded run shows that it was a member"
+    if evidence.has_server_logs is None and not _are_members_listed(view):
+        return "its logs cannot be listed, and the members differ from NODE_IPS"
+    return evidence.nb_problem
+
+
+def _allow_worker(node: Node, evidence: DeletionEvidence) -> Check:
+    if evidence.has_server_logs is None:
+        seen = f"neither the files nor the logs on {node.name} could be listed"
+        why = "nb has the ports of this cluster, and there is no sign that the node was a member"
+        return Check(_LAST_COPY, WARN, seen, why, hosts=(node.address,))
+    return Check(_LAST_COPY, OK, f"{node.name} has no logs of ovn-central, so it has not been a member")
+
+
+def _are_members_listed(view: ClusterView) -> bool:
+    return all(set(health.member_hosts(view, database)) == set(view.node_ips) for database in DATABASES)
+
+
 def _find_removal(view: ClusterView, node: Node, runs: Sequence[RunRecord]) -> RunRecord | None:
     """Return the finished run that removed ``node``, unless there is a sign that the data was replaced since."""
-    for database in DATABASES:
-        members = health.member_hosts(view, database)
-        if len(members) == 1 or set(members) != set(view.node_ips):
-            return None
+    if len(view.node_ips) == 1 or not _are_members_listed(view):
+        return None
     for run in reversed(runs):
         if run.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE):
             return None

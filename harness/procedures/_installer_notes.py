@@ -16,6 +16,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.procedures import steps
 from harness.procedures._note_timing import NoteTiming, select_notes
+from harness.procedures._unrepaired_notes import describe_unrepaired_rows
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps.base import Removal
@@ -27,7 +28,7 @@ _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.R
 
 def add_installer_notes(view: ClusterView, plan: Plan) -> Plan:
     """Return ``plan`` with the notes for its steps, instead of those that it has from another plan or view."""
-    derived = tuple(_derive_notes(view, plan))
+    derived = (*_derive_notes(view, plan), *describe_unrepaired_rows(view, plan))
     # The plans of earlier releases have some of these notes without a tag.
     kept = tuple(note for note in plan.notes if not has_tag(note, *NoteTiming) and note not in derived)
     return replace(plan, notes=(*kept, *derived))

@@ -1,4 +1,4 @@
-"""The tags of the notes that ask for work outside the cluster, and their form in a saved plan."""
+"""The tags of the notes that ask for work which a run does not do, and their form in a saved plan."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ from harness.cluster.run_record import RunRecord
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput
 from harness.procedures import diagnosis
-from harness.procedures._deletion_files import check_files_before_deletion
+from harness.procedures._deletion_files import EvidenceReader, check_files_before_deletion
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.util.phrases import join_names
@@ -82,11 +82,17 @@ def is_allowed(checks: Iterable[Check]) -> bool:
 
 
 def check_deletion(
-    view: ClusterView, nodes: Sequence[Node], inspect_files: FileInspector | None = None, runs: Sequence[RunRecord] = ()
+    view: ClusterView,
+    nodes: Sequence[Node],
+    inspect_files: FileInspector | None = None,
+    runs: Sequence[RunRecord] = (),
+    *,
+    read_evidence: EvidenceReader | None = None,
 ) -> list[Check]:
     """Return the checks for stopping ``nodes`` permanently. Only a leader can confirm that they are not members.
 
     Without ``inspect_files``, the nodes' files are unknown. ``runs`` are the recorded runs, oldest first.
+    ``read_evidence`` is called for a node whose files cannot be listed.
     """
     for database in DATABASES:
         if problems := health.leader_problems(view, database):
@@ -101,7 +107,7 @@ def check_deletion(
         else:
             checks.append(Check(NO_MEMBER, OK, f"neither nb nor sb lists {node.name}"))
             files = inspect_files(node.name) if inspect_files is not None else None
-            checks.append(check_files_before_deletion(view, node, files, runs))
+            checks.append(check_files_before_deletion(view, node, files, runs=runs, read_evidence=read_evidence))
     return checks
 
 

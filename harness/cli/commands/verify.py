@@ -22,6 +22,7 @@ from harness.cluster.run_record import ABORTED, CONTINUED, DONE, RunRecord
 from harness.errors import BadInput, ExitCode
 from harness.operations import connection
 from harness.operations._backup_files import describe_partial_result, verify_backups
+from harness.operations._northd_check import verify_northd
 from harness.operations._port_checks import verify_ports
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
 from harness.procedures.remedies import diagnose
@@ -64,8 +65,9 @@ def verify(
 ) -> None:
     """Verify that a real cluster is in the state that the last run intended, or that a backup can be restored.
 
-    This checks the members, addresses, labels, files and pods, and reports ports in nb that share an address or are
-    outdated. It also loads the run's database backups, if they are on this machine. Use -v to see how to restore them.
+    This checks the members, addresses, labels, files and pods, that an ovn-northd is active, and that the ports in nb
+    match the nodes and pods. It also loads the run's database backups, if they are on this machine. Use -v to see how
+    to restore them.
     With --backup, no cluster is contacted.
 
     Without --canary, this command is read-only. It exits with code 1 if a check fails.
@@ -111,7 +113,8 @@ def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:
                 "RUN", REFUSED, f"{describe_run(last)}: the run is {'in progress' if live else 'unfinished'}", todo=todo
             )
             checks = [run, *build_status_report(view, files, change).findings]
-        checks += verify_ports(view, executor)
+        checks += verify_ports(view, executor, executor.sleep)
+        checks.append(verify_northd(view, executor))
         if canary:
             from harness.executors.kube._canary import run_canary  # This imports the optional kubernetes package.
 

@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
+from harness.cluster._northd_lock import QUERY as NORTHD_QUERIES
 from harness.cluster._northd_lock import build_northd_script
 from harness.cluster._port_owners import OwnerResource
 from harness.cluster._quorum import QuorumReader
@@ -32,7 +33,7 @@ from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.backend import RETRY_DELAY, Object
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, ClusterExecutor, ObjectSnapshot, is_rolling
-from harness.executors.kube import _port_access, discovery, lease, ovsdb_commands, permissions, pod_log
+from harness.executors.kube import _node_logs, _port_access, discovery, lease, ovsdb_commands, permissions, pod_log
 from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube._status_watch import Server, StatusWatch
 from harness.executors.kube.api import ApiServerClient, RemoteObjects
@@ -339,6 +340,13 @@ class KubernetesExecutor(ClusterExecutor):
             node, pods, lambda name: node not in self._nodes_with_leader or LAST_COPY in name or name == requested_file
         )
 
+    def list_logs(self, node: str) -> tuple[str, ...] | None:
+        """Return the names in ovn-central's log directory on ``node``, or None if no running pod there can list it."""
+        central = self.objects.find("Deployment", self.installation.namespace, CENTRAL)
+        if central is None:
+            return None
+        return _node_logs.list_logs(self.api, central, self._list_pods(fields=f"spec.nodeName={node}"))
+
     def rows(self, _database: Database, _node: str) -> frozenset[str] | None:
         """Return None, because no test client writes rows to a user's cluster."""
         return None
@@ -388,7 +396,9 @@ class KubernetesExecutor(ClusterExecutor):
         # Use a single exec, so that a run that is killed cannot leave ovn-northd paused.
         script = build_northd_script(*commands)
         return self._run_in_container(
-            node, lambda container: ovsdb_commands.run(self.api, container, "sh", "-c", script), modifies_cluster=True
+            node,
+            lambda container: ovsdb_commands.run(self.api, container, "sh", "-c", script),
+            modifies_cluster=any(command not in NORTHD_QUERIES for command in commands),
         )
 
     def delete_pod(self, pod: str) -> None:

@@ -21,6 +21,7 @@ from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
 from harness.executors.backend import Object
 from harness.executors.kube import pod_exec
+from harness.executors.kube._host_mounts import find_mount
 from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, ApiServerClient
 from harness.executors.kube.discovery import Installation
 from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
@@ -270,21 +271,7 @@ class NodeDirectories:
     # -- existing pods that mount the directory ------------------------------------------------------------------------
 
     def _find_mount(self, node: str, pods: list[Object]) -> tuple[ContainerRef, str] | None:
-        for item in pods:
-            if item["spec"].get("nodeName") != node or item["metadata"].get("deletionTimestamp"):
-                continue
-            volumes = {v["name"]: (v.get("hostPath") or {}).get("path", "") for v in item["spec"].get("volumes") or []}
-            for container in item["spec"]["containers"]:
-                for mount in container.get("volumeMounts") or []:
-                    is_database_volume = volumes.get(mount["name"], "").rstrip("/") == self._installation.directory
-                    if (
-                        is_database_volume
-                        and not mount.get("subPath")
-                        and is_container_running(item, container["name"])
-                    ):
-                        meta = item["metadata"]
-                        return ContainerRef(meta["namespace"], meta["name"], container["name"]), mount["mountPath"]
-        return None
+        return find_mount((pod for pod in pods if pod["spec"].get("nodeName") == node), self._installation.directory)
 
     # -- helper pods ----------------------------------------------------------------------------------------------
 

@@ -64,6 +64,7 @@ _PORT_PERMISSIONS = (
     Permission("list", "pods", is_cluster_scoped=True),
     Permission("list", "ips", "kubeovn.io", is_cluster_scoped=True),
     Permission("list", "vips", "kubeovn.io", is_cluster_scoped=True),
+    Permission("list", "subnets", "kubeovn.io", is_cluster_scoped=True),
     Permission("list", "virtualmachines", "kubevirt.io", is_cluster_scoped=True),
 )
 """Optional permissions. Without them, a restore or a recovery reports that it could not check the ports."""

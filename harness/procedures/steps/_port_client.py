@@ -1,4 +1,4 @@
-"""Read and delete the ports of a running nb, and compare ports with Kubernetes.
+"""Read, release and delete the ports of a running nb.
 
 A server sends no heartbeats while it processes a transaction, so the work is split into small transactions.
 """
@@ -6,30 +6,35 @@ A server sends no heartbeats while it processes a transaction, so the work is sp
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.cluster import Database
-from harness.cluster._port_owners import OwnerResource, PortOwners
-from harness.cluster._port_rules import SuspectPort, classify_port, is_managed
+from harness.cluster._port_rules import SuspectPort
 from harness.cluster._restore_scripts import MAX_ARGUMENT_BYTES
+from harness.cluster._router_ports import SELECT_ROUTER_PORTS, RouterPort, parse_router_ports
 from harness.cluster._switch_ports import (
     SELECT_SWITCHES,
+    SELECT_USED_SWITCHES,
     Switch,
     SwitchPort,
     build_deletion,
+    build_release,
     locate_ports,
     parse_port,
     select_port,
 )
 from harness.errors import StepFailed
 from harness.executor import PortAccess, Reply
+from harness.procedures.steps._port_comparison import compare_ports
 from harness.util.quoting import clean
 
 PORTS_PER_READ = 700
 """The number of ports in one query. The query must fit in one argument of ovsdb-client."""
 
 PORTS_PER_DELETION = 200
+
+_ChangeBuilder = Callable[[Sequence[SwitchPort]], list[dict[str, Any]]]
 
 
 class PortClient:
@@ -39,10 +44,27 @@ class PortClient:
         self._access = access
         self._node = node
 
+    def has_ports(self) -> bool:
+        (switches,) = self._query([SELECT_USED_SWITCHES])
+        return bool(switches)
+
     def read_all(self) -> list[SwitchPort]:
         """Return the ports that exist now, except for those that are deleted during the call."""
+        return self.read_newer([])
+
+    def read_newer(self, known: Sequence[SwitchPort]) -> list[SwitchPort]:
+        """Return the ports that exist now and are not in ``known``."""
         (switches,) = self._query([SELECT_SWITCHES])
-        return list(self._read(list(locate_ports(switches))))
+        uuids = {port.uuid for port in known}
+        return list(self._read([(uuid, switch) for uuid, switch in locate_ports(switches) if uuid not in uuids]))
+
+    def read_router_ports(self) -> list[RouterPort]:
+        (rows,) = self._query([SELECT_ROUTER_PORTS])
+        return parse_router_ports(rows)
+
+    def drop_deleted_router_ports(self, router_ports: Sequence[RouterPort]) -> list[RouterPort]:
+        current = set(self.read_router_ports()) if router_ports else set()
+        return [port for port in router_ports if port in current]
 
     def read_again(self, ports: Sequence[SwitchPort]) -> dict[str, SwitchPort]:
         """Return the current state of those ``ports`` that still exist, by UUID."""
@@ -55,14 +77,21 @@ class PortClient:
 
     def delete(self, suspects: Sequence[SuspectPort]) -> Iterator[SuspectPort]:
         """Delete the ports that are unchanged since they were read, and yield each one after its deletion."""
-        for start in range(0, len(suspects), PORTS_PER_DELETION):
-            yield from self._delete_batch(suspects[start : start + PORTS_PER_DELETION])
+        return self._change(suspects, build_deletion)
 
-    def _delete_batch(self, batch: Sequence[SuspectPort]) -> Iterator[SuspectPort]:
+    def release(self, suspects: Sequence[SuspectPort]) -> Iterator[SuspectPort]:
+        """Remove the pin of the ports that are unchanged since they were read, and yield each one afterwards."""
+        return self._change(suspects, build_release)
+
+    def _change(self, suspects: Sequence[SuspectPort], build: _ChangeBuilder) -> Iterator[SuspectPort]:
+        for start in range(0, len(suspects), PORTS_PER_DELETION):
+            yield from self._change_batch(suspects[start : start + PORTS_PER_DELETION], build)
+
+    def _change_batch(self, batch: Sequence[SuspectPort], build: _ChangeBuilder) -> Iterator[SuspectPort]:
         while batch:
-            transaction = _encode(build_deletion([suspect.port for suspect in batch]))
+            transaction = _encode(build([suspect.port for suspect in batch]))
             if len(transaction) > MAX_ARGUMENT_BYTES and len(batch) > 1:
-                yield from self._delete_batch(batch[: len(batch) // 2])
+                yield from self._change_batch(batch[: len(batch) // 2], build)
                 batch = batch[len(batch) // 2 :]
                 continue
             _, error = _decode(self._access.delete_ports(self._node, transaction))
@@ -71,7 +100,7 @@ class PortClient:
                 return
             unchanged = self.drop_changed(batch)
             if len(unchanged) == len(batch):
-                raise StepFailed(f"failed to delete ports through {self._node}: {error}")
+                raise StepFailed(f"failed to change ports through {self._node}: {error}")
             batch = unchanged
 
     def _read(self, locations: Sequence[tuple[str, Switch]]) -> Iterator[SwitchPort]:
@@ -109,18 +138,5 @@ def _decode(reply: Reply) -> tuple[list[Any], str]:
 
 def find_suspects(access: PortAccess, ports: Sequence[SwitchPort]) -> tuple[list[SuspectPort], str]:
     """Compare ``ports`` with Kubernetes. Return the suspects, and the reason why the check is incomplete, or ""."""
-    if not any(map(is_managed, ports)):
-        return [], ""
-    owners = PortOwners()
-    for resource in OwnerResource:
-        items = access.list_port_owners(resource)
-        if items is None:
-            owners.denied.append(resource)
-        for item in items or ():
-            owners.add(resource, item)
-    suspects = [suspect for port in ports if (suspect := classify_port(port, owners)) is not None]
-    suspects.sort(key=lambda suspect: suspect.port.name)
-    if not owners.denied:
-        return suspects, ""
-    denied = ", ".join(map(str, owners.denied))
-    return suspects, f"no permission to list {denied} in the whole cluster (role ovnswap-ports in ci/rbac.yaml)"
+    comparison = compare_ports(access, ports)
+    return comparison.suspects, comparison.unchecked

@@ -67,7 +67,7 @@ def test_step_deletes_ports_that_restore_brings_back(operators, ports, tmp_path,
 
 def test_step_reads_every_page_of_pods(ports, monkeypatch):
     monkeypatch.setattr(_port_access, "PAGE_SIZE", 1)
-    assert run_step(ports.lab).as_dict() == {"deleted": [], "inDoubt": [], "notChecked": None}
+    assert not any(run_step(ports.lab).as_dict().values())
     assert len(ports.read_ports()) == 3
 
 

@@ -188,6 +188,10 @@ class SimulatedPodPorts(PodPorts):
             case {"op": "select", "table": "Logical_Switch", "where": []}:
                 ports = ["set", [["uuid", uuid] for uuid in table]]
                 return {"rows": [{"_uuid": ["uuid", str(UUID(int=0))], "name": SWITCH, "ports": ports}]}
+            case {"op": "select", "table": "Logical_Switch", "where": [["ports", "!=", ["set", []]]]}:
+                return {"rows": [{"_uuid": ["uuid", str(UUID(int=0))]}] if table else []}
+            case {"op": "select", "table": "Logical_Router_Port"}:
+                return {"rows": []}
             case {"op": "select", "where": [["_uuid", "==", ["uuid", uuid]]]}:
                 return {"rows": [table[uuid]] if uuid in table else []}
             case {"op": "wait", "where": [["_uuid", "==", ["uuid", uuid]]]}:  # Every change assigns a new UUID.

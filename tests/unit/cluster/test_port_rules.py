@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import pytest
 
+from harness.cluster._port_match import match_ports
 from harness.cluster._port_owners import OwnerResource, PortOwners
-from harness.cluster._port_rules import classify_port
+from harness.cluster._port_rules import classify_port, find_wrong_pin
+from harness.cluster._router_ports import find_orphans, parse_router_ports
 from harness.cluster._switch_ports import Switch, find_shared_addresses, parse_port
 
 MAC, IP, OTHER_IP = "0a:00:00:00:00:01", "10.16.0.2", "10.16.0.9"
 
 
-def port(name="web.team", owner="team/web", ips=IP, vendor="kube-ovn", kind="", switch="net"):
+def port(name="web.team", owner="team/web", ips=IP, vendor="kube-ovn", kind="", switch="net", options=None):
     ids = [[key, value] for key, value in (("pod", owner), ("vendor", vendor)) if value]
     row = {"name": name, "type": kind, "addresses": ["set", [f"{MAC} {ips}", "unknown"]], "external_ids": ["map", ids]}
+    row["options"] = ["map", list((options or {}).items())]
     return parse_port(name, Switch(switch, switch), row)
 
 
@@ -108,12 +111,16 @@ OUTDATED = {
 }
 
 
-def classify(row, *objects, denied=None):
+def index(*objects, denied=None):
     owners = PortOwners(denied=[denied] if denied else [])
     for resource, item in objects:
         if resource is not denied:
             owners.add(resource, item)
-    return classify_port(row, owners)
+    return owners
+
+
+def classify(row, *objects, denied=None):
+    return classify_port(row, index(*objects, denied=denied))
 
 
 @pytest.mark.parametrize("case", KEPT)
@@ -143,3 +150,97 @@ def test_shared_addresses_are_found_only_within_one_switch():
     assert not find_shared_addresses(harmless)
     (sharing,) = find_shared_addresses([*harmless, port("e", ips="fd00:0::1/64", vendor="")]).values()
     assert [row.name for row in sharing] == ["d", "e"]
+
+
+OTHER_MAC = "0a:00:00:00:00:02"
+NODE_PORT = port("node-a", "")
+
+
+@pytest.mark.parametrize(
+    ("ports", "objects", "serves_cluster"),
+    [
+        pytest.param([NODE_PORT], [node("a", IP)], True, id="node"),
+        pytest.param([NODE_PORT, port("node-b", "")], [node("a", IP), node("c", IP)], True, id="replaced nodes"),
+        pytest.param([port()], [pod(interface())], True, id="pod"),
+        pytest.param([port()], [], False, id="no objects"),
+        pytest.param([], [node("a", IP)], False, id="no ports"),
+        pytest.param([port()], [pod(interface(mac=OTHER_MAC))], False, id="same name and IP in other cluster"),
+        pytest.param([port()], [pod(interface(mac=""))], False, id="unknown MAC"),
+        pytest.param([port(), NODE_PORT], [pod(interface()), node("b", IP)], False, id="fixed MAC in other cluster"),
+    ],
+)
+def test_match_ports_needs_port_of_this_cluster(ports, objects, serves_cluster):
+    assert match_ports(ports, index(*objects)).serves_cluster is serves_cluster
+
+
+@pytest.mark.parametrize(
+    ("owner", "is_missing"),
+    [
+        pytest.param(pod(interface()), True, id="running pod"),
+        pytest.param(pod(interface(provider="fast.team.ovn")), True, id="secondary interface"),
+        pytest.param(node("a", IP), True, id="node"),
+        pytest.param(pod(interface(allocated="")), False, id="starting pod"),
+        pytest.param(pod(interface(), deletionTimestamp="2026-01-01T00:00:00Z"), False, id="terminating pod"),
+        pytest.param(pod(interface(), phase="Succeeded"), False, id="completed pod"),
+        pytest.param(pod(interface(), parent="StatefulSet", phase="Failed"), False, id="failed StatefulSet pod"),
+        pytest.param(pod(interface(provider="macvlan.team")), False, id="address without OVN"),
+    ],
+)
+def test_match_ports_expects_port_only_for_allocated_interface(owner, is_missing):
+    assert bool(match_ports([], index(owner)).missing) is is_missing
+
+
+@pytest.mark.parametrize("name", ["web.team", "virt-launcher-web.team"])
+def test_match_ports_accepts_either_port_name_of_machine(name):
+    assert not match_ports([port(name)], index(launcher(interface()))).missing
+
+
+def on_node(name, owner):
+    resource, item = owner
+    return resource, {**item, "spec": {**item["spec"], "nodeName": name}}
+
+
+@pytest.mark.parametrize(
+    ("pin", "nodes", "is_wrong"),
+    [
+        ("a", "b", True),
+        ("a,b", "b", True),
+        ("a", "", True),
+        ("a", "a", False),
+        ("a", "ab", False),
+        ("a,b", "ab", False),
+        ("", "b", False),
+    ],
+)
+def test_find_wrong_pin_compares_pin_with_nodes_of_machine(pin, nodes, is_wrong):
+    row, pods = port(options={"requested-chassis": pin}), [on_node(name, launcher(interface())) for name in nodes]
+    assert (find_wrong_pin(row, index(MACHINE, *pods)) is not None) is is_wrong
+    assert find_wrong_pin(row, index(MACHINE, *pods, denied=OwnerResource.PODS)) is None
+
+
+def test_find_wrong_pin_ignores_ordinary_pod():
+    assert find_wrong_pin(port(options={"requested-chassis": "a"}), index(on_node("b", pod(interface())))) is None
+
+
+def router_port(vendor="kube-ovn", **columns):
+    return {"_uuid": ["uuid", "1"], "name": "vpc-net", "external_ids": ["map", [["vendor", vendor]]], **columns}
+
+
+PATCH = port("net-vpc", "", kind="router", options={"router-port": "vpc-net"})
+
+
+@pytest.mark.parametrize(
+    ("row", "ports", "subnets", "is_orphan"),
+    [
+        pytest.param(router_port(), [], None, True, id="no switch"),
+        pytest.param(router_port(), [PATCH], {"other"}, True, id="switch without Subnet"),
+        pytest.param(router_port(), [PATCH], {"net"}, False, id="Subnet"),
+        pytest.param(router_port(), [PATCH], None, False, id="Subnets unknown"),
+        pytest.param(router_port(gateway_chassis=["uuid", "2"]), [PATCH], {"other"}, False, id="gateway"),
+        pytest.param(router_port(peer="other-vpc"), [], None, False, id="peering"),
+        pytest.param(router_port(options=["map", [["bfd-only", "true"]]]), [], None, False, id="BFD"),
+        pytest.param(router_port(vendor="other"), [], None, False, id="other vendor"),
+    ],
+)
+def test_find_orphans_reports_only_router_port_of_deleted_subnet(row, ports, subnets, is_orphan):
+    assert bool(find_orphans(parse_router_ports([row]), ports, subnets)) is is_orphan

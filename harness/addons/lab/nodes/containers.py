@@ -20,6 +20,8 @@ NODE_SHELL_NAMESPACE = "ovnswap-nodes"
 REBOOT_REQUIRED_FILE = "/run/reboot-required"
 """The file with which Debian and Ubuntu request a reboot. Each node has it until it reboots."""
 _BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id"
+_LOG_DIRECTORY = "/var/log/ovn"
+_NODE_LOGS, _CENTRAL_LOGS = ("ovn-controller.log",), ("ovsdb-server-nb.log", "ovsdb-server-sb.log")
 
 
 CallSite = tuple[str, tuple[int, ...], tuple[str, ...]]
@@ -28,6 +30,14 @@ CallSite = tuple[str, tuple[int, ...], tuple[str, ...]]
 
 class NotRunning(Exception):
     """The target container or node is unavailable. The message imitates that of the kubelet or ssh."""
+
+
+def _create_logs(files: FileTree, names: tuple[str, ...]) -> None:
+    """Create empty log files, whose names show what has run on the node."""
+    files.make_folder(_LOG_DIRECTORY)
+    for path in (f"{_LOG_DIRECTORY}/{name}" for name in names):
+        if not files.is_file(path):
+            files.write(path, b"")
 
 
 class Containers:
@@ -67,6 +77,7 @@ class Containers:
             raise NotRunning(f"error dialing backend: dial tcp {machine.address}:10250: i/o timeout")
         volumes = {volume["name"]: (volume.get("hostPath") or {}).get("path") for volume in spec.get("volumes") or []}
         node = self.nodes.files(machine.name)
+        _create_logs(node, _NODE_LOGS + _CENTRAL_LOGS if machine.has_run_central else _NODE_LOGS)
         mounts = [
             Mount(mount["mountPath"], node, path)
             for mount in selected.get("volumeMounts") or []

@@ -36,8 +36,9 @@ from harness.addons.lab.shell.filesystem import (
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.cluster import DATABASES, Database, _northd_lock, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
+from harness.cluster._router_ports import SELECT_ROUTER_PORTS
 from harness.cluster._row_difference import TRANSACTION_COMMENT
-from harness.cluster._switch_ports import SELECT_SWITCHES
+from harness.cluster._switch_ports import SELECT_SWITCHES, SELECT_USED_SWITCHES
 from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
@@ -71,9 +72,10 @@ def _is_restore(transaction: str) -> bool:
 
 
 def _is_switch_query(args: list[str]) -> bool:
-    """Check whether these ovsdb-client arguments list the logical switches, which a simulated nb does not have."""
+    """Check whether these ovsdb-client arguments list switches or router ports, which a simulated nb does not have."""
     with suppress(ValueError, IndexError):
-        return args[0] == "transact" and json.loads(args[2]) == [Database.NB.schema, SELECT_SWITCHES]
+        queries = SELECT_SWITCHES, SELECT_USED_SWITCHES, SELECT_ROUTER_PORTS
+        return args[0] == "transact" and json.loads(args[2]) in ([Database.NB.schema, query] for query in queries)
     return False
 
 

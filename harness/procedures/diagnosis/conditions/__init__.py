@@ -6,8 +6,8 @@
 
 from harness.procedures.diagnosis import _upgrades
 from harness.procedures.diagnosis.base import Condition
-from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
+    _empty_nb,
     _old_configuration,
     _wrong_values,
     access,
@@ -21,6 +21,7 @@ from harness.procedures.diagnosis.conditions import (
     symptoms,
     tls,
 )
+from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import non_members as outside
 from harness.procedures.diagnosis.conditions import plan_blockers as of_plans
 from harness.procedures.diagnosis.conditions import stale_input as between
@@ -36,6 +37,7 @@ CATALOGUE: tuple[Condition, ...] = (
         majority.detect_permanent_quorum_loss,
         outside.detect_second_cluster,
     ),
+    _empty_nb.detect_empty_nb,
     *(outage.detect_missing_tls, logged.detect_expired_certificate, logged.detect_invalid_certificate),
     outage.detect_all_addresses_changed,
     *(
@@ -67,6 +69,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.detect_start_without_files, of_plans.detect_unresponsive_member, nodes.detect_member_not_in_node_ips),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
     *(logged.detect_recent_error, logged.detect_possible_error, logged.detect_unread_logs),
+    _empty_nb.detect_unread_ports,
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
     *(of_plans.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
     *(
