@@ -20,7 +20,9 @@ class RunningCommand(Protocol):
 class CommandRunner(Protocol):
     is_simulated: bool
 
-    def start(self, title: str, arguments: tuple[str, ...], timeout: float) -> RunningCommand:
+    def start(
+        self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool = False
+    ) -> RunningCommand:
         """Start the command. The caller enforces ``timeout``."""
 
 
@@ -65,7 +67,9 @@ class CommandLog:
     def clear_results(self) -> None:
         self._results.clear()
 
-    def start(self, title: str, arguments: tuple[str, ...], timeout: float) -> RunningCommand:
+    def start(
+        self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool = False
+    ) -> RunningCommand:
         self.calls.append(CommandCall(title, arguments, self._now()))
         codes, seconds = self._results.get(title, ([0], timeout - 0.001 if self.are_slow else 0.0))
         code = codes.pop(0) if len(codes) > 1 else codes[0]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -10,6 +10,7 @@ from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord, utc_now
 from harness.errors import OvnswapError
+from harness.operations._local_commands import warn_about_other_cluster
 from harness.operations._step_records import find_author
 from harness.procedures._own_steps import list_commands
 from harness.procedures._pending_steps import PendingSteps, StepsNotRun
@@ -17,7 +18,7 @@ from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning import lookup
 from harness.procedures.python_procedure import PythonProcedure
-from harness.procedures.steps import Step
+from harness.procedures.steps import RunCommand, Step
 from harness.runner.runner import procedure_option
 
 if TYPE_CHECKING:
@@ -80,7 +81,7 @@ class Cleanup:
 
     def _run_commands(self, record: RunRecord, pending: PendingSteps) -> PendingSteps:
         """Run every cleanup command, even after a failure. Return those that failed or are missing."""
-        commands = tuple(step for step in list_commands(self._plan) if step.cleanup) if self._plan else ()
+        commands = _list_cleanup_commands(self._plan) if self._plan else ()
         if self._plan is None or not commands:
             return pending
         plan = replace(self._plan, steps=commands)
@@ -92,6 +93,23 @@ class Cleanup:
             left.append(step)
             self._obstacle = problem
         return PendingSteps(tuple(left))
+
+
+def warn_before_rollback(
+    executor: KubernetesExecutor, record: RunRecord, procedure: str | None, notify: Callable[[str], None]
+) -> None:
+    """Warn if a cleanup command would reach another cluster. The rollback plan that is confirmed does not list them."""
+    if procedure is None or not is_python_procedure(procedure) or not find_author(record):
+        return
+    try:
+        plan = _call_procedure(procedure, record, executor.view())
+    except OvnswapError:
+        return  # The cleanup calls the procedure again, and then warns or reports the error.
+    warn_about_other_cluster(executor, _list_cleanup_commands(plan), notify)
+
+
+def _list_cleanup_commands(plan: Plan) -> tuple[RunCommand, ...]:
+    return tuple(step for step in list_commands(plan) if step.cleanup)
 
 
 def _call_procedure(procedure: str, record: RunRecord, view: ClusterView) -> Plan:

@@ -19,7 +19,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.operations._cleanup import Cleanup
+from harness.operations._cleanup import Cleanup, warn_before_rollback
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
 from harness.operations._rebuild_progress import REBUILD_VERBS
 from harness.operations._step_records import explain_pending_steps, find_author
@@ -124,6 +124,8 @@ def resume_change(
             notify(f"resuming: {describe_run(record)}")
             if find_author(record) and record.is_open and all(run.run_id != record.run_id for run in locked.lock.runs):
                 request = replace(request, pending=PendingSteps.from_record(record))  # Only the journal has the run.
+            if record.back:
+                warn_before_rollback(locked.executor, record, procedure, notify)
             result = _resume(locked, record, request, notify)
             if record.back:
                 return _clean_up(locked, record, result, procedure, settings, notify, back=True)
@@ -220,6 +222,8 @@ def abort_inactive_run(
                 _require_old_node(record, current)
             record = with_inferred_address(record, current)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
+            if back or record.back:
+                warn_before_rollback(locked.executor, record, procedure, notify)
             result = _abort(locked, record, recorded, notify, back=back, accept_stall=accept_stall, reconcile=reconcile)
             return _clean_up(locked, record, result, procedure, settings, notify, back=back or record.back)
     except DryRunFinished as dry_run:

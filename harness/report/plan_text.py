@@ -188,7 +188,8 @@ def header_lines(
     for number, step in enumerate(plan.steps, 1):
         if isinstance(step, RunCommand):
             label = "cleanup:" if step.cleanup else "runs:"
-            lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}:  {step.command_line}"))
+            target = " (on the run's cluster)" if step.use_run_cluster else ""
+            lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
     for note in plan.notes:
         lines += _labeled_lines("note", note)
     text = f"fewest server failures tolerated: {format_lowest_tolerance(rows)}" if rows else ""

@@ -12,7 +12,7 @@ import base64
 import json
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
@@ -103,6 +103,7 @@ class Context:
     files: tuple[Path, ...]
     cluster: KubeconfigEntry
     user: KubeconfigEntry
+    namespace: str = ""
 
     @property
     def server(self) -> str:
@@ -153,7 +154,7 @@ class Context:
         try:
             new = _select_context(self.files, self.name, self.source)
             if (new.server, new.user.label, new.impersonation) == (self.server, self.user.label, self.impersonation):
-                return Context(self.name, self.source, self.files, self.cluster, new.user)
+                return replace(self, user=new.user)
         except BadInput:
             pass
         return self
@@ -167,9 +168,7 @@ def load(kubeconfig: Path | None, context: str | None) -> Context:
     if context == IN_CLUSTER:
         return _in_cluster()
     source = DEFAULT_SOURCE if kubeconfig is None else str(kubeconfig)
-    listed = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
-    names = [listed] if os.path.exists(listed) else listed.split(os.pathsep)
-    files = tuple(Path(name) for name in dict.fromkeys(map(os.path.expanduser, names)) if os.path.exists(name))
+    files = _find_files(kubeconfig)
     if not files:
         raise BadInput(
             f"no kubeconfig at {source}", why="file not found", todo="use --kubeconfig FILE, or set KUBECONFIG"
@@ -177,12 +176,36 @@ def load(kubeconfig: Path | None, context: str | None) -> Context:
     return _select_context(files, context, source)
 
 
+def read_current_context() -> str:
+    """Return the name of the context that kubectl selects in this environment, or "" if none is set."""
+    return _find_current_context([_parse(file) for file in _find_default_files()])
+
+
+def load_default(context: str) -> Context:
+    """Read ``context`` as kubectl does in this environment. :data:`IN_CLUSTER` is an ordinary name here."""
+    return _select_context(_find_default_files(), context, DEFAULT_SOURCE)
+
+
+def _find_files(kubeconfig: Path | None) -> tuple[Path, ...]:
+    listed = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
+    names = [listed] if os.path.exists(listed) else listed.split(os.pathsep)
+    return tuple(Path(name) for name in dict.fromkeys(map(os.path.expanduser, names)) if os.path.exists(name))
+
+
+def _find_default_files() -> list[Path]:
+    return [file for file in _find_files(None) if file.is_file()]  # Reading a pipe a second time can block.
+
+
+def _find_current_context(documents: Sequence[KubeconfigEntry]) -> str:
+    return next(filter(None, (document.get_string("current-context") for document in documents)), "")
+
+
 def _select_context(files: Sequence[Path], name: str | None, source: str) -> Context:
     documents = [_parse(file) for file in files]
     contexts, clusters, users = (_merge_entries(documents, kind) for kind in ("context", "cluster", "user"))
     choices = f"use --context NAME with one of: {', '.join(contexts) or 'none'}"
     if not name:
-        current = next(filter(None, (document.get_string("current-context") for document in documents)), "")
+        current = _find_current_context(documents)
         hint = f" (kubectl's current context is {current})" if current in contexts else ""
         why = "ovnswap never uses current-context, so that it cannot change a cluster by accident"
         raise BadInput(f"no context specified{hint}", why=why, todo=choices)
@@ -192,9 +215,8 @@ def _select_context(files: Sequence[Path], name: str | None, source: str) -> Con
     cluster, user = entry.get_string("cluster"), entry.get_string("user")
     if cluster not in clusters:
         raise entry.invalid_entry_error(f"cluster {cluster!r} not found")
-    context = Context(
-        name, source, tuple(files), clusters[cluster], users.get(user, KubeconfigEntry("user", entry.file, {}))
-    )
+    user_entry = users.get(user, KubeconfigEntry("user", entry.file, {}))
+    context = Context(name, source, tuple(files), clusters[cluster], user_entry, entry.get_string("namespace"))
     if user and user not in users and context.is_tls:
         raise entry.invalid_entry_error(f"user {user!r} not found")
     return context

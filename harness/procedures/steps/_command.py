@@ -14,7 +14,17 @@ from harness.errors import OvnswapError, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.steps._arguments import normalize_arguments
 from harness.procedures.steps._origin import find_origin
-from harness.procedures.steps.base import Step, set_origin
+from harness.procedures.steps.base import Step, optional_field, set_origin
+
+HELM_CLUSTER_VARIABLES = (
+    "HELM_KUBECONTEXT",
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBETOKEN",
+    "HELM_KUBECAFILE",
+    "HELM_KUBETLS_SERVER_NAME",
+    "HELM_KUBEINSECURE_SKIP_TLS_VERIFY",
+)
+"""The environment variables with which helm overrides the kubeconfig's cluster or credentials."""
 
 _RETRY_SECONDS = 5
 _EXPORT_SYNTAX = re.compile(r"(?<= )(?= )|(?<=<)(?=[A-Z])|(?<=\$)(?=label)")
@@ -31,7 +41,8 @@ class RunCommand(Step):
 
     ``name`` is the step's title. The step fails unless the program exits with code 0 within ``timeout`` seconds. With
     ``until_success``, the program is started again 5 s after each failure, until that time is up. With ``cleanup``, the
-    step also runs when the change is aborted or rolled back.
+    step also runs when the change is aborted or rolled back. With ``use_run_cluster``, kubectl and helm reach the run's
+    cluster instead of the shell's current context.
 
     The program can run twice, and it must not change ovn-central. Plans and journals contain the arguments, so pass
     secrets in the environment.
@@ -42,6 +53,7 @@ class RunCommand(Step):
     timeout: float = 60
     until_success: bool = False
     cleanup: bool = False
+    use_run_cluster: bool = optional_field(False)
     read_only: ClassVar[bool] = True  # It leaves ovn-central alone, so it affects neither quorum nor safe points.
     unseen = True
     heading = "{0.name}"
@@ -62,7 +74,11 @@ class RunCommand(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         loop = f"""sh -c 'until (exec "$@"); do sleep {_RETRY_SECONDS}; done' sh """ if self.until_success else ""
-        return (f"timeout -k 5 {self.timeout:g} {loop}{self.command_line}",)
+        line = f"timeout -k 5 {self.timeout:g} {loop}{self.command_line}"
+        if self.use_run_cluster:
+            # An export has already pinned KUBECONFIG to the verified cluster, so only helm's variables can redirect it.
+            line = f"env -u {' -u '.join(HELM_CLUSTER_VARIABLES)} {line}"
+        return (line,)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         return f"run_command {self.commands(now)[0]}"
@@ -84,7 +100,9 @@ class RunCommand(Step):
 
     def _run_once(self, executor: Executor, ends_at: float) -> int | None:
         """Return the program's exit code, or None if it still ran at the time ``ends_at``."""
-        with closing(require_command_runner(executor).start(self.name, self.arguments, self.timeout)) as command:
+        runner = require_command_runner(executor)
+        command = runner.start(self.name, self.arguments, self.timeout, use_run_cluster=self.use_run_cluster)
+        with closing(command):
 
             def has_exited() -> bool:
                 if command.poll() is not None:

@@ -59,12 +59,21 @@ def titles(cluster):
         *({"arguments": value} for value in ("echo hi", [], [""], ["echo", 1], ["echo", "a\nb"])),
         *({"name": value} for value in ("", "a\nb", "x" * 101)),
         *({"timeout": value} for value in (0, "5; id", float("inf"))),
+        {"use_run_cluster": "prod"},
     ],
     ids=repr,
 )
 def test_invalid_field_is_rejected_also_in_saved_plan(fields):
     with pytest.raises(ValueError, match=f"invalid {next(iter(fields))}"):
         steps.from_dict(steps.RunCommand("greet", ["echo"]).as_dict() | fields)
+
+
+def test_use_run_cluster_is_saved_only_if_set():
+    saved = {"name": "greet", "arguments": ["echo"], "timeout": 60, "until_success": False, "cleanup": False}
+    step = steps.RunCommand("greet", ["echo"], use_run_cluster=True)
+
+    assert steps.RunCommand("greet", ["echo"]).as_dict() == {"step": "RunCommand", **saved}
+    assert steps.from_dict(step.as_dict()) == step
 
 
 def test_practice_lab_has_context_in_which_commands_are_not_executed():
@@ -164,6 +173,20 @@ def test_exported_command_receives_exact_arguments(arguments, until_success):
     assert not runbook_line.manual_reason
     for line in (runbook_line.command, "\n".join(wrap_command(step_calls([step], VIEW)[0]))):
         assert json.loads(run_in_shell(line).stdout) == arguments
+
+
+@pytest.mark.parametrize(("use_run_cluster", "expected"), [(True, "pinned::"), (False, "pinned:other:other")])
+def test_exported_command_ignores_helm_overrides_only_on_request(monkeypatch, use_run_cluster, expected):
+    for name, value in {"KUBECONFIG": "pinned", "HELM_KUBECONTEXT": "other", "HELM_KUBEAPISERVER": "other"}.items():
+        monkeypatch.setenv(name, value)
+    program = ["sh", "-c", 'printf %s "$KUBECONFIG:$HELM_KUBECONTEXT:$HELM_KUBEAPISERVER"']
+    step = steps.RunCommand("print", program, until_success=True, use_run_cluster=use_run_cluster)
+    ((runbook_line,),) = step_commands([step], VIEW)
+    script_lines = wrap_command(step_calls([step], VIEW)[0])
+
+    assert max(map(len, script_lines)) <= 80
+    for line in (runbook_line.command, "\n".join(script_lines)):
+        assert run_in_shell(line).stdout == expected
 
 
 @pytest.mark.parametrize(("lab_uid", "code"), [("", 1), ("other", 1), ("real", 0)])

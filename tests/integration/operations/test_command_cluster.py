@@ -1,0 +1,225 @@
+"""The cluster that kubectl and helm reach in a command step, and the warning if it is not the run's cluster."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import shutil
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
+
+import pytest
+import trustme
+
+from harness.errors import ExitCode
+from harness.executors.kube import api, executor, kubeconfig
+from harness.operations._local_commands import allow_commands
+from harness.procedures import steps
+from tests.support import api_server, team_procedures
+from tests.support.views import C, D
+
+RUN_SERVER, OTHER_SERVER = "http://127.0.0.1:1", "http://127.0.0.1:2"
+WARNING = "but kubectl or helm would use"
+YES = ("--yes", "--no-write-probe")
+
+
+def using(function):
+    return ("--procedure", f"{team_procedures.__name__}:{function}")
+
+
+@pytest.fixture(autouse=True)
+def _isolate_shell(tmp_path, monkeypatch):
+    for name in list(os.environ):
+        if name.startswith(("HELM_", "KUBERNETES_")):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("TEAM_LOG", str(tmp_path / "log"))
+    monkeypatch.setenv("KUBECONFIG", str(api_server.kubeconfig(tmp_path / "shell", OTHER_SERVER, "staging")))
+    monkeypatch.setattr(kubeconfig, "SERVICE_ACCOUNT", tmp_path / "account")
+
+
+@pytest.fixture
+def connected(operators, monkeypatch):
+    """Return ``operators``, whose simulated API clients now have the connection from the kubeconfig."""
+    create_client = executor.ApiServerClient
+
+    def connect(connection, **options):
+        client = create_client(connection, **options)
+        client.connection = connection
+        return client
+
+    monkeypatch.setattr(executor, "ApiServerClient", connect)
+    return operators
+
+
+def prepare(connection, *commands):
+    """Return the command runner for ``connection``, and the list that receives its messages."""
+    lock, installation, messages = SimpleNamespace(check=lambda: None), SimpleNamespace(uid="real"), []
+    cluster = SimpleNamespace(api=api.ApiServerClient(connection), lock=lock, installation=installation)
+    allow_commands(cluster, SimpleNamespace(steps=commands), messages.append, has_consent=True, has_started=True)
+    return getattr(cluster, "command_runner", None), messages
+
+
+def run_in_cluster(connection, *arguments):
+    runner, messages = prepare(connection, steps.RunCommand("query", arguments, use_run_cluster=True))
+    process = runner.start("query", arguments, 60, use_run_cluster=True)
+    while process.poll() is None:
+        pass
+    process.close()
+    return [message.removeprefix("  | ") for message in messages]
+
+
+@pytest.fixture
+def server(tmp_path):
+    """Serve HTTPS on loopback, and record each request's path and credential. ``account`` has the CA and a token."""
+    requests, authority = [], trustme.CA()
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            requests.append((self.path, self.headers["Authorization"]))
+            body = b'{"major": "1", "minor": "33"}' if self.path.startswith("/version") else b'{"items": []}'
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_):
+            pass
+
+    (account := tmp_path / "account").mkdir()
+    (account / "token").write_text("run-token")
+    authority.cert_pem.write_to_path(account / "ca.crt")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    with HTTPServer(("127.0.0.1", 0), Handler) as http:
+        http.socket = context.wrap_socket(http.socket, server_side=True)
+        threading.Thread(target=http.serve_forever, args=(0.02,)).start()
+        yield SimpleNamespace(port=http.server_port, requests=requests, account=account)
+        http.shutdown()
+
+
+def connect_with(server, user):
+    """Connect through a kubeconfig with relative paths, whose current context is not the run's."""
+    cluster = {"server": f"https://127.0.0.1:{server.port}", "certificate-authority": "ca.crt"}
+    config = {
+        "current-context": "staging",
+        "clusters": [{"name": "c", "cluster": cluster}],
+        "users": [{"name": "u", "user": user}],
+        "contexts": [{"name": "prod", "context": {"cluster": "c", "user": "u", "namespace": "team"}}],
+    }
+    (path := server.account / "config").write_text(json.dumps(config))
+    return api.connect(path, "prod")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["token file", "plugin", "oidc", "pod"])
+@pytest.mark.parametrize("command", ["kubectl get --raw /api/v1/secrets", "helm list"])
+def test_program_reaches_run_cluster_with_its_credentials(server, monkeypatch, command, source):
+    if shutil.which(command.split()[0]) is None:
+        pytest.skip(f"{command.split()[0]} is not installed")
+    monkeypatch.setenv("HELM_KUBECONTEXT", "staging")
+    monkeypatch.setenv("HELM_KUBEAPISERVER", OTHER_SERVER)
+    monkeypatch.setenv("HELM_KUBETOKEN", "staging-token")
+    token, version = "run-token", "client.authentication.k8s.io/v1"
+    if source == "pod":
+        monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+        monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
+        connection = api.connect(None, kubeconfig.IN_CLUSTER)
+    elif source == "plugin":
+        reply = json.dumps({"apiVersion": version, "kind": "ExecCredential", "status": {"token": token}})
+        (plugin := server.account / "login").write_text(f"#!/bin/sh\necho '{reply}'\n")
+        plugin.chmod(0o700)
+        settings = {"apiVersion": version, "command": "./login", "interactiveMode": "Never"}
+        connection = connect_with(server, {"exec": settings})
+    elif source == "oidc":
+        token = f"""head.{base64.urlsafe_b64encode(b'{"exp": 99999999999}').decode().rstrip("=")}.signature"""
+        connection = connect_with(server, {"auth-provider": {"name": "oidc", "config": {"id-token": token}}})
+    else:
+        connection = connect_with(server, {"tokenFile": "token"})
+
+    output = run_in_cluster(connection, *command.split())
+
+    assert {credential for path, credential in server.requests if "/secrets" in path} == {f"Bearer {token}"}, output
+
+
+def test_kubeconfig_is_private_and_in_memory_and_ignores_later_edit(server):
+    connection = connect_with(server, {"token": "run-token"})
+    api_server.kubeconfig(server.account / "config", OTHER_SERVER, "prod")
+
+    script = 'echo "$KUBECONFIG"; stat -Lc "%a %h" "$KUBECONFIG"; cat "$KUBECONFIG"'
+    path, mode_and_links, content = run_in_cluster(connection, "sh", "-c", script)
+
+    config = json.loads(content)
+    assert (mode_and_links, os.path.exists(path)) == ("600 0", False)
+    assert config["clusters"][0]["cluster"]["server"] == connection.server
+    assert config["contexts"][0]["context"]["namespace"] == "team"
+
+
+@pytest.mark.parametrize(
+    ("program", "shell_server", "variables", "expected"),
+    [
+        ("./sync.sh", OTHER_SERVER, {}, "context staging"),
+        ("./sync.sh", f"{RUN_SERVER}/", {}, ""),
+        ("./sync.sh", "invalid", {}, "server unknown"),
+        ("./sync.sh", OTHER_SERVER, {"KUBECONFIG": os.devnull}, ""),
+        ("./sync.sh", RUN_SERVER, {"HELM_KUBECONTEXT": "other"}, "HELM_KUBECONTEXT other"),
+        ("helm", RUN_SERVER, {"HELM_KUBECONTEXT": "staging"}, ""),
+        ("helm", RUN_SERVER, {"HELM_KUBEAPISERVER": OTHER_SERVER}, "HELM_KUBEAPISERVER"),
+        ("helm", OTHER_SERVER, {"HELM_KUBEAPISERVER": RUN_SERVER}, ""),
+        ("kubectl", RUN_SERVER, {"HELM_KUBECONTEXT": "other"}, ""),
+    ],
+)
+def test_warning_names_only_other_cluster(tmp_path, monkeypatch, program, shell_server, variables, expected):
+    api_server.kubeconfig(tmp_path / "shell", shell_server, "staging")
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    connection = api.connect(api_server.kubeconfig(tmp_path / "run", RUN_SERVER), "lab")
+
+    _, messages = prepare(connection, steps.RunCommand("sync", [program]))
+
+    assert [expected in message for message in messages] == ([True] if expected else [])
+    assert prepare(connection, steps.RunCommand("sync", [program], use_run_cluster=True))[1] == []
+    assert prepare(connection)[1] == []
+
+
+def test_pod_without_kubeconfig_is_warned_only_for_other_cluster(server, tmp_path, monkeypatch):
+    monkeypatch.delenv("KUBECONFIG")
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
+    step, remote = steps.RunCommand("sync", ["kubectl"]), api_server.kubeconfig(tmp_path / "run", RUN_SERVER)
+
+    assert prepare(api.connect(None, kubeconfig.IN_CLUSTER), step)[1] == []
+    assert "the cluster of this pod" in prepare(api.connect(remote, "lab"), step)[1][0]
+
+
+@pytest.mark.slow
+def test_warning_precedes_confirmation_of_change_and_rollback(connected, tmp_path):
+    change = ("apply", "replace", C, "--with", D, *using("replace"))
+    unconfirmed = [connected.type(*change)]
+    connected.killed_at("inventory", *change, *YES)
+    unconfirmed.append(connected.type("abort", "--rollback", *using("replace")))
+
+    for result in unconfirmed:
+        assert WARNING in " ".join(result.stderr.split()).partition("not confirmed")[0]
+        assert "not confirmed" in result.stderr
+    assert "unsilence" not in (tmp_path / "log").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("action", ["resume", "abort"])
+def test_commands_select_their_cluster_after_interruption(connected, tmp_path, monkeypatch, action):
+    def command(word, _node="", **options):
+        script = 'echo "$0" $(grep -o "127.0.0.1:[12]" "$KUBECONFIG") >>"$TEAM_LOG"'
+        return steps.RunCommand(word, ["sh", "-c", script, word], use_run_cluster=word != "check", **options)
+
+    monkeypatch.setattr(team_procedures, "command", command)
+    connected.killed_at("inventory", "apply", "remove", C, *using("remove"), *YES)
+
+    result = connected.type(action, *using("remove"), *YES)
+
+    assert result.exit_code == ExitCode.OK, result.output
+    lines = (tmp_path / "log").read_text().splitlines()
+    assert [*lines[:2], lines[-1]] == ["silence 127.0.0.1:1", "check 127.0.0.1:2", "unsilence 127.0.0.1:1"]
