@@ -15,7 +15,7 @@ from harness.cluster._compression import decompress
 from harness.cluster._copy_scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
-from harness.operations._backup_search import find_backups
+from harness.operations._backup_search import find_backups, reject_archive
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
 
@@ -35,7 +35,7 @@ def verify_backups(path: Path) -> list[Check]:
     skipped = [Check(_SKIPPED_ID, WARN, clean(str(file)), reason) for file, reason in reasons.items()]
     if not files and skipped:
         why = f"skipped {count_noun(len(skipped), 'path')}, such as {skipped[0].seen}: {skipped[0].why}"
-        raise BadInput(f"no backups found in {path}", why=why, todo="extract any archives, or pass another path")
+        raise BadInput(f"no backups found in {path}", why=why, todo="pass another path")
     if not files:
         raise BadInput(f"no backups found in {path}", why="it contains no files", todo="pass the path of a backup")
     require_ovsdb_tool()
@@ -53,6 +53,7 @@ def describe_partial_result(checks: Sequence[Check]) -> str:
 
 def _verify_backup(path: Path) -> Check:
     try:
+        reject_archive(path)
         with decompress(path, backup_file.MAX_BACKUP_BYTES) as plain:
             return _check_content(path, plain)
     except BadInput as error:

@@ -10,6 +10,7 @@ from pathlib import Path
 from harness.cluster import DATABASES
 from harness.cluster._compression import OVSDB_MAGIC, detect_compression, read_beginning
 from harness.errors import BadInput
+from harness.operations._archives import EXTRACT_ADVICE, is_archive, read_members
 from harness.operations.backup_store import LOCK_FILE
 
 _BACKUP_NAME = re.compile(r"(?:ovn[ns]b_db\.db|.*ovn[ns]b_db.*\.backup)(?:\.(?:tar|tgz|gz|xz|zst|bz2|lz4|zip))*", re.S)
@@ -35,6 +36,15 @@ def find_backups(directory: Path) -> tuple[list[Path], dict[Path, str]]:
     return backups, {path: reason for path, reason in sorted(reasons.items()) if reason}
 
 
+def reject_archive(path: Path) -> None:
+    """Raise :class:`BadInput` if ``path`` is an archive, because the backups in it are not verified."""
+    if not path.is_file() or not is_archive(path.name, read_beginning(path)):
+        return
+    name = _find_archived_backup(path)
+    why = f"it contains {name!r}" if name else "it contains no backup"
+    raise BadInput(f"{path} is an archive, and was not verified", why=why, todo=EXTRACT_ADVICE)
+
+
 def _reject_directory(error: OSError) -> None:
     raise BadInput(f"cannot list {error.filename}: {error.strerror}", todo="rerun this command as its owner")
 
@@ -47,10 +57,25 @@ def _find_skip_reason(path: Path) -> str:
         if not path.is_file():
             return "not a regular file"
         beginning = read_beginning(path)
+        if is_archive(path.name, beginning):
+            return "" if _find_archived_backup(path) else "an archive without a backup"
     except (BadInput, OSError):
         return ""  # The verification reports this error.
     if not beginning and detect_compression(path):
         return ""  # A failed backup that was piped to gzip leaves such a file.
+    return _find_content_skip_reason(beginning)
+
+
+def _find_archived_backup(path: Path) -> str:
+    """Return the name of the first file in the archive ``path`` that may be or contain a backup, or ""."""
+    for name, beginning in read_members(path):
+        is_named_like_backup = _BACKUP_NAME.fullmatch(name.rpartition("/")[2]) is not None
+        if is_named_like_backup or is_archive(name, beginning) or not _find_content_skip_reason(beginning):
+            return name
+    return ""
+
+
+def _find_content_skip_reason(beginning: bytes) -> str:
     if not beginning.startswith(OVSDB_MAGIC):
         return "not an OVSDB file" if beginning else "empty file"
     try:

@@ -4,9 +4,11 @@ import gzip
 import json
 import os
 import shlex
+import shutil
 import subprocess
 import tempfile
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -60,7 +62,7 @@ def test_verify_lists_every_skipped_path(tmp_path):
     write_backup(tmp_path / ".snapshot" / "north")
     (tmp_path / "latest").symlink_to(tmp_path)
     os.mkfifo(tmp_path / "pipe")
-    commands = """touch empty; tar czf all.tgz north
+    commands = """touch empty; tar czf all.tgz schema empty
         ovsdb-tool create conf.db schema || exit
         ovsdb-tool join-cluster ovnnb_db.hdr OVN_Northbound tcp:127.0.0.1:1 tcp:127.0.0.1:2"""
     (tmp_path / "schema").write_text('{"name": "Open_vSwitch", "tables": {}}')
@@ -79,6 +81,9 @@ def test_verify_lists_every_skipped_path(tmp_path):
         ("ovnnb_db.db.zst", b"\x28\xb5\x2f\xfd"),
         ("x", b"\x1f\x8b"),
         ("y", b"OVSDB JS"),
+        ("today", b"\x28\xb5\x2f\xfd"),
+        ("today.tar.gz", b""),
+        ("today.tar.gpg", b"\x85\x02"),
         ("z", gzip.compress(b"", mtime=0)),
     ],
 )
@@ -86,6 +91,40 @@ def test_verify_fails_for_unreadable_file_that_may_be_backup(tmp_path, name, con
     write_backup(tmp_path / "north")
     (tmp_path / name).write_bytes(content)
     assert verify(tmp_path)[0] == 1
+
+
+def archive(directory, form, target):
+    return Path(shutil.make_archive(str(target), form, directory))
+
+
+@pytest.mark.parametrize("form", ["tar", "gztar", "xztar", "bztar", "zip"])
+def test_verify_fails_for_archive_unless_it_is_read_and_has_no_backup(tmp_path, form):
+    root, content = tmp_path / "backups", tmp_path / "content"
+    write_backup(root / "north")
+    content.mkdir()
+    (content / "notes").write_text("not a backup")
+    path = archive(content, form, tmp_path / "packed").rename(root / "today")
+    code, checks = verify(root)
+    assert (code, checks[-1]["id"], checks[-1]["seen"]) == (0, "SKIPPED", str(path))
+    path.write_bytes(path.read_bytes()[: 1024 if form == "tar" else 60])
+    assert verify(root)[0] == 1
+
+    write_backup(content / "renamed")
+    archive(content, form, tmp_path / "packed").rename(path)
+    code, checks = verify(root)
+    assert (code, checks[-1]["verdict"]) == (1, "refused")
+    assert "renamed" in checks[-1]["why"]
+    shutil.unpack_archive(path, root / "extracted", form)
+    path.unlink()
+    assert verify(root)[0] == 0
+
+
+def test_verify_fails_for_compressed_backup_in_archive(tmp_path):
+    write_backup(tmp_path / "backups" / "north")
+    (tmp_path / "content").mkdir()
+    (tmp_path / "content" / "data").write_bytes(gzip.compress((tmp_path / "backups" / "north").read_bytes()))
+    archive(tmp_path / "content", "tar", tmp_path / "backups" / "today")
+    assert verify(tmp_path / "backups")[0] == 1
 
 
 @each_program
