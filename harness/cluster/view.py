@@ -491,6 +491,7 @@ class ClusterView:
         backups: The backups that recorded runs have created, newest first.
         logs: The ovn-central logs that were read, to explain why no server responds.
         from_input: Whether the view was built from pasted output or a cluster file, so that the user can add more.
+        truncated_at: The file and line at which a truncated cluster file ends, or "".
         symptoms: The problems that logs and read-only commands have reported.
         evidence: The abnormal log lines and pod messages that are not known to be old.
         certificates: The expiry dates of the TLS certificates that were read.
@@ -517,6 +518,7 @@ class ClusterView:
     backups: tuple[DatabaseCopy, ...] = ()
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)
     from_input: bool = field(default=False, repr=False, compare=False)
+    truncated_at: str = field(default="", repr=False, compare=False, kw_only=True)
     symptoms: tuple[Symptom, ...] = ()
     evidence: tuple[Evidence, ...] = field(default=(), repr=False, compare=False)
     certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)

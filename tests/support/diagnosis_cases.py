@@ -398,6 +398,7 @@ def after_addition(listed: int) -> Situation:
 POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "old-configuration": lambda: after_addition(3),
     "LAST-COPY": lambda: with_disconnected_server(650),
+    "truncated-input": lambda: (replace(healthy(3).view(), truncated_at="cluster.txt, line 9"), {}),
     "changed-since": lambda: with_trailing_command("nb", "the pods"),
     "majority-lost": lambda: situation(with_last_contact(healthy(3).kill(B).kill(C), A, **TWO_DOWN)),
     "second-cluster": lambda: situation(with_second_cluster(healthy(3), C)),
@@ -497,6 +498,7 @@ def unlisted() -> Situation:
 SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "old-configuration": (lambda: after_addition(4), ""),
     "LAST-COPY": (lambda: with_disconnected_server(480), "ALIVE"),
+    "truncated-input": (lambda: with_trailing_command("sb"), "changed-since"),
     "changed-since": (with_trailing_command, "not-understood"),
     "majority-lost": (
         lambda: situation(with_last_contact(healthy(3).kill(B).kill(C), A, sd64b=90_000, s4984=90_000)),

@@ -5,6 +5,8 @@ Start with ``reader.py``, whose docstring lists the stages. The main tests are i
 
 - Input is rejected if it is truncated, or lacks a part that other input refers to. The error gives the line and says
   what to paste. ``ovnswap status`` needs only one server's status, and lists the missing input.
+- Output of ``collect.sh`` that lacks its end marker blocks every plan and stop, unless a complete collection is at
+  least as new. ``ovnswap status`` still reads it, except for the last command.
 - If two inputs describe the same thing, the newer one takes precedence. The order comes from timestamps or the output
   of ``date``, from the Raft term for statuses, or else from the position within one input. A leader's report about a
   server overrides that server's own older status.

@@ -18,6 +18,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Protocol
 
+from harness.addons.pasted._truncation import trim_truncated
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
@@ -40,6 +41,7 @@ from harness.errors import BadInput, Refused
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.util.tagged_text import has_tag
 from harness.util.text_files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan
@@ -122,6 +124,9 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
             texts.append(Text(display_name(path), files.read(path, "")))
             reject_saved_plan(texts[-1].content, path)
     _check_database_files(databases)
+    texts, _, _, truncated_at = trim_truncated(texts)
+    if truncated_at is not None:
+        raise describe_truncation(str(truncated_at))
     cluster = _parse_texts(texts, bool(databases), options)
     view, assumptions = cluster.view, list(cluster.assumptions)
     releases = _resolve_versions(cluster, options, assumptions)

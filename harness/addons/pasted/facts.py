@@ -154,7 +154,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
         first = text.content.lstrip().partition("\n")[0]
         at = leading_timestamp(first) or parse_timestamp(first)
         timestamped_lines = plain(text.content).split("\n") if leading_timestamp(first) is not None else []
-        for section in split_sections(text):
+        for section in map(_without_end_marker, split_sections(text)):
             command = parse_command(section)
             at = next(filter(None, map(leading_timestamp, timestamped_lines[section.line - 1 : section.line])), at)
             if command.program == "date":
@@ -188,6 +188,11 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
             f"{log.meaning}: {log.text}", why=why, todo=f"ovnswap explain {log.id}; {PASTE_ADVICE}"
         )
     return facts
+
+
+def _without_end_marker(section: CommandSection) -> CommandSection:
+    """Clear the command if it is the last line of a cluster file, so that appended text is read like any paste."""
+    return replace(section, command="") if section.command == "end of ovnswap cluster file" else section
 
 
 def _find_other_system(text: Text) -> _OtherSystem | None:

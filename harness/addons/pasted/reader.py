@@ -15,13 +15,16 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from harness.addons.pasted._truncation import TrimmedInput, trim_truncated
 from harness.addons.pasted._unexplained import describe_unexplained, explain_error
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, check_one_cluster, gather_facts
 from harness.addons.pasted.installation import check_overrides
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
 from harness.addons.pasted.transcript import InputProblem, Text
+from harness.cluster import CENTRAL
 from harness.errors import BadInput, Refused
+from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
 from harness.util.tagged_text import has_tag
 
 __all__ = ["KnownCluster", "Text", "Unread", "gather_facts", "read_cluster"]
@@ -41,6 +44,7 @@ def read_cluster(
     :class:`harness.errors.BadInput`, with the input's name and line where applicable. There are two exceptions. With
     ``partly``, conflicting values become a finding. And files from ``ovnswap collect`` are never bad input if they can
     be parsed: their problems become a finding with ``partly``, and raise :class:`harness.errors.Refused` without it.
+    The same applies to such a file if it is truncated, except that it is also refused if too little of it remains.
 
     Args:
         namespace: Overrides the namespace in the input.
@@ -48,18 +52,39 @@ def read_cluster(
         partly: Accept a single server's status, as for a status report. A plan needs both databases and the pods.
         strict: Reject an input without cluster information instead of listing it in ``unread``.
     """
+    check_overrides(namespace, node_ips)
+    trimmed = trim_truncated(texts)
+    truncated_at = str(trimmed.truncated_at or "")
+    if truncated_at and not partly:
+        raise describe_truncation(truncated_at)
+    try:
+        cluster = _read_newest(trimmed, namespace, node_ips, partly=partly, strict=strict)
+    except (BadInput, Refused):
+        if truncated_at:
+            raise describe_truncation(truncated_at) from None
+        raise
+    view = replace(cluster.view, truncated_at=truncated_at)
+    if truncated_at and not view.reports and any(pod.ready for pod in view.pods_of(CENTRAL)):
+        raise describe_truncation(truncated_at)  # The diagnosis would report the servers as down.
+    return replace(cluster, view=view, unread=(*trimmed.unread, *cluster.unread))
+
+
+def _read_newest(
+    trimmed: TrimmedInput, namespace: str | None, node_ips: Sequence[str] | None, *, partly: bool, strict: bool
+) -> KnownCluster:
+    texts = trimmed.texts
     # Use only the newest file from ovnswap collect, because each one describes the whole cluster. Otherwise, the old
     # status of a server that is now unresponsive would appear current.
     collected_at = {text: at for text in texts if (at := collection_time(text.content)) is not None}
     last = max(collected_at, key=lambda text: collected_at[text], default=None)
     old = {text: at for text, at in collected_at.items() if last is not None and at < collected_at[last]}
     current = [text for text in texts if text not in old]
-    check_overrides(namespace, node_ips)
     gathered = _gather_facts(current, partly=partly)
     older, outdated = [], []
     for text, at in old.items():
         cause = f"superseded by the newer cluster file {last and last.name}"
         outdated.append(Unread(text.name, 1, f"{at:%Y-%m-%d %H:%M:%S} UTC", cause))
+    for text in (*old, *trimmed.superseded):
         with suppress(BadInput):  # An outdated file is used only to check that it is from the same cluster.
             older.append(gather_facts([text]))
     is_collected = len(current) == 1 and current[0] in collected_at
@@ -72,6 +97,8 @@ def read_cluster(
             check_one_cluster([gathered])
         cluster = merge_facts(gathered, namespace, node_ips, partly=partly)
     except BadInput as error:
+        if trimmed.truncated_at is not None and not gathered.answers:
+            raise
         cluster = _handle_merge_error(error, gathered, namespace, is_collected=is_collected, partly=partly)
     return replace(cluster, unread=(*outdated, *cluster.unread))
 

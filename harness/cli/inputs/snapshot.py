@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from harness.addons.pasted._truncation import trim_truncated
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.reader import Text, Unread, gather_facts, read_cluster
 from harness.cli.inputs import kubeconfig as cluster
@@ -156,6 +157,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         accepted=options.accepted,
     )
     check_names(view)
+    texts = trim_truncated(texts).texts  # A collection that was skipped must not determine the age.
     collected_at, name = max(
         ((at, item.name) for item in texts if (at := collection_time(item.content))), default=(None, "")
     )

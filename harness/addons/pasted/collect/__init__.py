@@ -23,6 +23,7 @@ VERSION = 1
 """The file format version. Every version must stay readable, because users keep these files."""
 
 _FILE_HEADER_PATTERN = re.compile(r"# ovnswap cluster file, version (\d+)")
+_TIME_PATTERN = re.compile(r"^\$ date .*\n(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)", re.M)
 
 
 def script(*, namespace: str = "", context: str = "") -> str:
@@ -80,8 +81,11 @@ def redact(text: str, name: str) -> str:
 def collection_time(text: str) -> datetime | None:
     """Return the collection time of a cluster file, ignoring terminal formatting. Return None for other input."""
     prefix = plain(text[:1000])
-    match = re.search(r"^\$ date .*\n(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)", prefix, re.M)
-    return datetime.fromisoformat(match[1]) if match is not None and is_cluster_file(prefix) else None
+    if not is_cluster_file(prefix):
+        return None
+    # The time comes later if the file starts with a collection that was interrupted.
+    match = _TIME_PATTERN.search(prefix) or _TIME_PATTERN.search(plain(text))
+    return datetime.fromisoformat(match[1]) if match is not None else None
 
 
 def _read_collect_script() -> str:

@@ -343,6 +343,7 @@ where() {
 names() { printf '%s\n' "$1" | sed -n 's/^[A-Z][A-Za-z]* in \([^ ]*\)$/\1/p' | sort -u; }
 
 collect() { # Print the body of the cluster file.
+  trap 'exit 130' INT # bash would continue after Ctrl-C, because the interrupted subshell handles the signal.
   found=$(if [ -n "$namespace" ]; then where -n "$namespace"; else where -A; fi)
   [ -n "$namespace$(names "$found")" ] || case $found in
     *orbidden*) found=$(for one in kube-system kube-ovn cozy-kubeovn; do where -n "$one"; done) ;;
@@ -425,14 +426,15 @@ collect() { # Print the body of the cluster file.
     grep -v '"ready":true' | sed -n "$name"); do
     messages "$pod"
   done
-  return 0
+  echo '# end of ovnswap cluster file'
 }
 
-# Print the header immediately, so that a command that reads from a pipe waits for the rest.
-echo '# ovnswap cluster file, version 1 (ovnswap status FILE)'
+# Print the header immediately, so that a command that reads from a pipe waits for the rest. It announces the
+# end marker, without which ovnswap treats the file as truncated.
+echo '# ovnswap cluster file, version 1, with end marker (ovnswap status FILE)'
 if [ -n "$redact" ]; then
   file=$(collect) || exit
-  printf '%s\n' "$file" | known=$known awk "$redaction"
+  printf '%s\n' "$file" | known=$known awk "$redaction" || exit
 else
   collect || exit
 fi

@@ -9,6 +9,7 @@ from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import _logged_faults as logged
 from harness.procedures.diagnosis.conditions import (
     _old_configuration,
+    _truncated_input,
     _wrong_values,
     access,
     installation,
@@ -28,6 +29,7 @@ from harness.procedures.diagnosis.conditions import stale_input as between
 CATALOGUE: tuple[Condition, ...] = (
     _wrong_values.detect_unexplained_state,
     _wrong_values.detect_invalid_node_ips,
+    _truncated_input.detect_truncated_input,
     access.detect_exec_failure,
     _old_configuration.detect_old_configuration,
     *(
