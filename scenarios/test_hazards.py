@@ -222,4 +222,4 @@ def test_guarded_change_keeps_quorum_with_deletion_cost_and_affinity(
     support.assert_end(outcome)
     assert outcome.worst_margin >= 0
     clients = {w.name for w in outcome.end.view.workloads if "OVN_DB_IPS" in w.env}
-    assert clients == {"kube-ovn-controller", "ovs-ovn", "ovn-ic-controller", "ovs-ovn-dpdk"}
+    assert clients == {"kube-ovn-controller", "ovs-ovn", "ovn-ic-controller"}

@@ -11,6 +11,7 @@ from typing import Any
 from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
 from harness.cluster import gitops as managers
 from harness.cluster._pod_messages import find_pod_messages
+from harness.cluster._unused_lists import omit_unused
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.sizes import read_memory_limit
@@ -59,6 +60,7 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
     changed = parse_timestamp(ready.get("lastTransitionTime"))
     since = changed if ready.get("status") == "True" else None
     created = parse_timestamp(meta.get("creationTimestamp"))
+    owner = meta["name"].rpartition("-")[0]  # A DaemonSet's pod has the name of the DaemonSet and a random suffix.
     return Pod(
         name=meta["name"],
         app=labels.get("app", ""),
@@ -72,7 +74,7 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         template=labels.get("pod-template-hash") or labels.get("controller-revision-hash", ""),
         labels=labels,
         annotations=dict(meta.get("annotations") or {}),
-        env=container_environment(spec, container),
+        env=omit_unused(owner, container_environment(spec, container)),
         reason=pod_status_reason(item),
         created=created - origin if created is not None else None,
         messages=find_pod_messages(status, origin),
@@ -151,7 +153,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         name=item["metadata"]["name"],
         app=(spec["template"]["metadata"].get("labels") or {}).get("app", ""),
         replicas=replicas,
-        env=container_environment(spec["template"]["spec"], container),
+        env=omit_unused(item["metadata"]["name"], container_environment(spec["template"]["spec"], container)),
         updated=updated,
         ready=ready,
         available=available,

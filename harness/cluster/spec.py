@@ -69,7 +69,7 @@ class ClusterSpec:
         placement: Whether ovn-central selects its nodes with a nodeSelector (``selector``) or with node affinity
           (``affinity``).
         time_scale: Real seconds per second of the simulated cluster (``ovsdb`` only).
-        extra_workloads: True adds ovn-ic-controller and ovs-ovn-dpdk, which also have OVN_DB_IPS. A tuple adds only the
+        extra_workloads: True adds ovn-ic-controller and ovs-ovn-dpdk, which Kube-OVN can install. A tuple adds only the
           named workloads.
         clients: If False, no workload connects to ovn-central (``installMode=controlPlaneOnly`` in the chart).
         nodes: The (name, address) pairs for a simulated copy of a real cluster. Members come first, in the order of

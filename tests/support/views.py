@@ -374,7 +374,7 @@ def healthy(
     ]
     if extra_workloads:
         workloads.append(Workload("Deployment", "ovn-ic-controller", "ovn-ic-controller", 1, clients, 1, 1, 1, 1))
-        workloads.append(Workload("DaemonSet", "ovs-ovn-dpdk", "ovs-dpdk", 0, clients, 0, 0, 0, 0, strategy="OnDelete"))
+        workloads.append(Workload("DaemonSet", "ovs-ovn-dpdk", "ovs-dpdk", 0, {}, 0, 0, 0, 0, strategy="OnDelete"))
     return Cluster(nodes, pods, {w.name: w for w in workloads}, {db: _raft(db, nodes[:members]) for db in DATABASES})
 
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload, saved_fields
 from harness.cluster.kube_objects import canonical_address
+from harness.cluster._unused_lists import is_unused
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.rollout_order import BRAKE
@@ -112,7 +113,7 @@ def _check_client(view: ClusterView, workload: Workload) -> Iterator[Check]:
     if (settings := workload.settings) is None:
         return
     where = f"{word(workload.ref)} -n {word(view.namespace)}"
-    if "OVN_DB_IPS" in settings.referenced_variables:
+    if "OVN_DB_IPS" in settings.referenced_variables and not is_unused(workload.name, "OVN_DB_IPS"):
         # A client Deployment writes to the databases, so it must list the leader. A DaemonSet's pods can read from any
         # member, so a warning is enough.
         verdict = REFUSED if workload.kind == "Deployment" else WARN

@@ -96,5 +96,5 @@ def is_member(view: ClusterView, node: Node) -> bool:
 
 
 def find_clients(view: ClusterView) -> tuple[Workload, ...]:
-    """Return every workload that has OVN_DB_IPS. The Kube-OVN documentation names two, but there can be four."""
+    """Return every workload that reads OVN_DB_IPS. The Kube-OVN documentation names two, but there can be three."""
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, rollout_order
+from harness.cluster._unused_lists import is_unused
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
@@ -349,6 +350,9 @@ class SetEnv(Step):
         return f"kubectl set env {ref} -n {word(view.namespace)} {format_assignment(self.variable, value)}"
 
     def satisfied(self, view: ClusterView) -> bool:
+        # Plans of earlier releases update ovs-ovn-dpdk, which would restart its switches for nothing.
+        if self.origin is None and is_unused(self.workload, self.variable):
+            return True
         workload = view.workload(self.workload)
         return workload is not None and workload.env.get(self.variable) == self.value
 
@@ -361,7 +365,7 @@ class SetEnv(Step):
         executor.set_env(self.kind, self.workload, self.variable, self.value)
 
     def after(self, view: ClusterView) -> ClusterView:
-        if (before := view.workload(self.workload)) is None:
+        if (before := view.workload(self.workload)) is None or is_unused(self.workload, self.variable):
             return view
         return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
 

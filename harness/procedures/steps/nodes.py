@@ -8,6 +8,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gitops, health
 from harness.cluster._deferred_lists import can_defer, count_required_members
+from harness.cluster._unused_lists import DPDK_DAEMONSET
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
 from harness.cluster.placement import find_unlabelled_members, is_reserved
@@ -231,13 +232,14 @@ class ConfirmEnd(ConfirmAddresses):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         commands = [*super().commands(view)]
-        # There may be clients that the plan did not update, such as ovn-ic-controller or ovs-ovn-dpdk.
+        # There may be clients that the plan did not update, such as ovn-ic-controller.
         if not view.knows(Fact.CLIENTS):
             item_template = (
                 '{.metadata.name}: {.spec.template.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}{"\\n"}'
             )
             output_format = f"jsonpath='{{range .items[*]}}{item_template}{{end}}'"
-            list_clients = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {output_format}"
+            selection = f"-n {word(view.namespace)} --field-selector 'metadata.name!={DPDK_DAEMONSET}'"
+            list_clients = f"kubectl get deployment,daemonset {selection} -o {output_format}"
             commands.append(f"{list_clients}  # {CONDITION_PREFIX}every non-empty OVN_DB_IPS is {clean(self.value)}")
         for name in self.deferred:
             commands += DaemonSetCommands(view, name).print_lists()

@@ -44,7 +44,9 @@ confirm_end() (
   rows=$(k get deployment,daemonset \
     -o "jsonpath={range .items[*]}{.metadata.name} $ip{\"\\n\"}{end}") &&
     [ -n "$rows" ] || fail 'failed to list the workloads'
-  other=$(echo "$rows" | awk -v ips="$1" -v skip=" $deferred_daemonsets " \
+  # ovs-ovn-dpdk never reads its list.
+  other=$(echo "$rows" |
+    awk -v ips="$1" -v skip=" ovs-ovn-dpdk $deferred_daemonsets " \
     '$2 && $2 != ips && index(skip, " " $1 " ") == 0')
   [ -z "$other" ] || fail "unexpected OVN_DB_IPS: $other"
   shift

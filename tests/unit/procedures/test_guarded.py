@@ -261,7 +261,7 @@ def test_replacing_only_member_requires_accept_stall_option() -> None:
 def test_removal_updates_every_workload_with_database_addresses() -> None:
     plan = guarded.remove(healthy(3, extra_workloads=True).view(), C)
     updated = [s.workload for s in plan.steps if isinstance(s, SetEnv)]
-    assert updated == ["ovn-central", "ovs-ovn", "kube-ovn-controller", "ovn-ic-controller", "ovs-ovn-dpdk"]
+    assert updated == ["ovn-central", "ovs-ovn", "kube-ovn-controller", "ovn-ic-controller"]
 
 
 def test_add_clears_files_of_spare_before_labeling_it_but_never_of_member() -> None:
