@@ -205,6 +205,7 @@ class PodWorker:
         pod, now = self.pod, self._api.now()
         if self._started_before:
             pod.restarts += 1
+        pod.ovn_remote = None
         self._incarnation += 1
         self.alive = True
         self._killing = False

@@ -196,6 +196,7 @@ class Pod:
     - ``pod_reason`` applies to the pod. It is ``NodeAffinity`` if a kubelet rejected the pod.
     - ``ready_since`` is the time of the Ready condition's last transition in either direction, or None.
     - ``last_exit`` is the container's last exit code, which is 143 after a signal.
+    - ``ovn_remote`` is the value that was set in a running ovs-ovn container, or None. A container start clears it.
     """
 
     def __init__(self, item: Object, name: str, template: Template, controller: str) -> None:
@@ -221,6 +222,7 @@ class Pod:
         self.pod_reason = ""
         self.started: float | None = None
         self.last_exit: int | None = None
+        self.ovn_remote: str | None = None
         self.read(item)
 
     def read(self, item: Object) -> None:

@@ -355,6 +355,13 @@ class LogCompaction(Protocol):
         """Send ``ovsdb-server/compact`` to the server on ``via``. The request crashes a server that is joining."""
 
 
+class AgentRemotes(Protocol):
+    """An optional method that changes the sb addresses of the running ovn-controllers."""
+
+    def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
+        """Set ``ovn-remote`` to ``addresses`` in each ovs-ovn pod that uses none of them. The reply names failures."""
+
+
 class NorthdControl(Protocol):
     """An optional method that decides which ovn-northd is active. It changes neither Raft nor Kubernetes."""
 
@@ -437,6 +444,13 @@ def find_log_compaction(executor: object) -> LogCompaction | None:
     """Return ``executor`` if both it and the executor behind any wrappers implement :class:`LogCompaction`."""
     if all(find_optional_method(layer, LogCompaction.compact_log) for layer in (executor, _unwrap(executor))):
         return cast(LogCompaction, executor)
+    return None
+
+
+def find_agent_remotes(executor: object) -> AgentRemotes | None:
+    """Return ``executor`` if both it and the executor behind any wrappers implement :class:`AgentRemotes`."""
+    if all(find_optional_method(layer, AgentRemotes.reconnect_agents) for layer in (executor, _unwrap(executor))):
+        return cast(AgentRemotes, executor)
     return None
 
 

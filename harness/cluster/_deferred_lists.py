@@ -34,12 +34,30 @@ def can_defer(view: ClusterView, workload: Workload, members: Collection[str]) -
     """Return whether ``workload`` is a DaemonSet that is known to list enough of the addresses ``members``."""
     if workload.kind != "DaemonSet" or "OVN_DB_IPS" not in workload.env or not view.knows(Fact.CLIENTS):
         return False
-    down = sum(not node.ready for node in view.nodes)
-    if workload.updated + down < workload.current and not any(pod.env for pod in view.pods_of(workload.app)):
-        return False  # Some pods have an older template, and the input does not show their lists.
+    if _has_unknown_lists(view, workload):
+        return False
     required = count_required_members(len(set(members)) or 1)
     lists = read_lists(view, workload)
     return all(len(listed.intersection(members)) >= required and all(map(is_ip, listed)) for listed in lists)
+
+
+def may_list_none(view: ClusterView, daemonset: Workload, members: Collection[str]) -> bool:
+    """Return whether a pod of ``daemonset`` may list none of the addresses ``members``.
+
+    An empty list selects the Service ovn-sb, and a host name may resolve to a member, so neither counts.
+    """
+    if not view.knows(Fact.CLIENTS):
+        return False  # The lists are assumed to be current.
+    if _has_unknown_lists(view, daemonset):
+        return True
+    lists = [listed for listed in read_lists(view, daemonset) if listed and all(map(is_ip, listed))]
+    return any(listed.isdisjoint(members) for listed in lists)
+
+
+def _has_unknown_lists(view: ClusterView, daemonset: Workload) -> bool:
+    """Return whether some pods have an older template, and the input does not show their lists."""
+    down = sum(not node.ready for node in view.nodes)
+    return daemonset.updated + down < daemonset.current and not any(pod.env for pod in view.pods_of(daemonset.app))
 
 
 def find_deferred(view: ClusterView) -> list[Workload]:

@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Generic, TypeVar
 
+from fake_kube._ovn_remote import format_ovn_remote, read_ovn_remote
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
 from fake_kube.kube_ovn import OVS_DAEMONSET, install
@@ -16,6 +17,7 @@ from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
 from harness.cluster._commands import CommandLog
 from harness.cluster._pod_stops import PodStop, StopReason
+from harness.cluster._sb_remote import OVS_APP
 from harness.cluster._switch_restarts import SwitchReader
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
@@ -149,6 +151,15 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
     def reset_agents(self) -> Reply:
         return Reply(0, "")  # These backends do not run ovn-controller.
+
+    def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
+        with self.guard():
+            pods = [pod for pod in self.kube.pods.values() if pod.app == OVS_APP and pod.running and pod.node]
+            for pod in pods:
+                is_listed = any(f"[{address}]" in read_ovn_remote(pod) for address in addresses)
+                if not is_listed and self._machine(str(pod.node)).powered:
+                    pod.ovn_remote = format_ovn_remote(addresses)
+        return Reply(0, "")
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
         def wipe(machine: BaseMachine) -> Reply:

@@ -11,7 +11,7 @@ MUTATING_METHODS = (
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
     *("restore_rows", "stage_backup", "delete_ports"),
-    *("set_election_timer", "save_election_timer", "compact_log"),
+    *("set_election_timer", "save_election_timer", "compact_log", "reconnect_agents"),
 )
 """The names of the executor methods that change the cluster and that the properties can check.
 

@@ -11,6 +11,7 @@ from harness.cluster._quorum import QuorumReader, watch_quorum
 from harness.cluster._switch_restarts import SwitchReader, watch_switches
 from harness.cluster.faults import FaultKind
 from harness.executor import (
+    AgentRemotes,
     BackupRestores,
     Capability,
     ElectionTimers,
@@ -150,6 +151,7 @@ class ExecutorWrapper:
     stage_backup = _intercepted(BackupRestores.stage_backup)
     delete_ports = _intercepted(PortAccess.delete_ports)
     reset_agents = _intercepted(Executor.reset_agents)
+    reconnect_agents = _intercepted(AgentRemotes.reconnect_agents)
     remove_chassis = _intercepted(Executor.remove_chassis)
     cordon = _intercepted(NodeCommands.cordon)
     delete_node = _intercepted(NodeCommands.delete_node)

@@ -17,6 +17,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, R
 from harness.cluster._northd_lock import build_northd_script
 from harness.cluster._port_owners import OwnerResource
 from harness.cluster._quorum import QuorumReader
+from harness.cluster._sb_remote import OVS_APP
 from harness.cluster._switch_restarts import RestartCounter, SwitchReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
@@ -32,7 +33,7 @@ from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.backend import RETRY_DELAY, Object
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, ClusterExecutor, ObjectSnapshot, is_rolling
-from harness.executors.kube import _port_access, discovery, lease, ovsdb_commands, permissions, pod_log
+from harness.executors.kube import _port_access, _reconnect, discovery, lease, ovsdb_commands, permissions, pod_log
 from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube._status_watch import Server, StatusWatch
 from harness.executors.kube.api import ApiServerClient, RemoteObjects
@@ -469,6 +470,27 @@ class KubernetesExecutor(ClusterExecutor):
         """See :class:`harness.executor.PortAccess`."""
         return _port_access.list_owners(self.api, resource)
 
+    def _list_ovs_containers(self, selector: str) -> list[ContainerRef]:
+        """Return the running containers of ovn-controller in the selected pods on Ready nodes."""
+        ready = {
+            item["metadata"]["name"]
+            for item in self.objects.list("Node", "")
+            if kube_objects.parse_node(item, ()).ready
+        }
+        pods = [pod for pod in self._list_pods(selector) if pod["spec"].get("nodeName") in ready]
+        namespace = self.installation.namespace
+        return [
+            ContainerRef(namespace, pod["metadata"]["name"], OVS_CONTAINER)
+            for pod in pods
+            if kube_objects.is_container_running(pod, OVS_CONTAINER)
+        ]
+
+    def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
+        """See :class:`harness.executor.AgentRemotes`."""
+        self._about_to_change()
+        containers = self._list_ovs_containers(f"app={OVS_APP}")
+        return _reconnect.reconnect(self.api, containers, addresses, self.check_can_change)
+
     def reset_agents(self) -> Reply:
         """Make each ovn-controller forget the sb log index that it last saw, so that it accepts a rebuilt sb.
 
@@ -476,18 +498,7 @@ class KubernetesExecutor(ClusterExecutor):
         Raises :class:`StepFailed`, which lists the pods in which the reset failed.
         """
         self._about_to_change()
-        ready = {
-            item["metadata"]["name"]
-            for item in self.objects.list("Node", "")
-            if kube_objects.parse_node(item, ()).ready
-        }
-        pods = [pod for pod in self._list_pods(OVS_POD_SELECTOR) if pod["spec"].get("nodeName") in ready]
-        namespace = self.installation.namespace
-        containers = [
-            ContainerRef(namespace, pod["metadata"]["name"], OVS_CONTAINER)
-            for pod in pods
-            if kube_objects.is_container_running(pod, OVS_CONTAINER)
-        ]
+        namespace, containers = self.installation.namespace, self._list_ovs_containers(OVS_POD_SELECTOR)
         pending, reset = containers, ("ovn-appctl", "-t", "ovn-controller", "sb-cluster-state-reset")
         for _ in range(MAX_RESET_ATTEMPTS):
             pending = [container for container in pending if not ovsdb_commands.run(self.api, container, *reset).ok]

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from harness.cluster import ClusterView, Database
 from harness.procedures import steps
+from harness.procedures._recovery.reconnection import add_reconnection
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Step
@@ -17,7 +18,7 @@ _CLIENT_STEPS = (steps.ResetAgents, steps.RestartWriter, steps.AwaitClients, ste
 def add_final_steps(view: ClusterView, plan: Plan, databases: Collection[Database]) -> Plan:
     """Return ``plan`` with the steps that must follow the replacement of ``databases``, where it lacks them."""
     if not databases:
-        return plan
+        return add_reconnection(view, plan)
     start = find_client_steps(plan)
     existing = plan.steps[start:]
     missing: list[Step] = []
@@ -31,7 +32,7 @@ def add_final_steps(view: ClusterView, plan: Plan, databases: Collection[Databas
         is_restarted = steps.RestartWriter(client.app) in existing or any(not step.satisfied(view) for step in updates)
         if client.kind == "Deployment" and not is_restarted:
             missing += [steps.RestartWriter(client.app), steps.AwaitClients(client.name)]
-    return replace(plan, steps=(*plan.steps[:start], *missing, *existing))
+    return add_reconnection(view, replace(plan, steps=(*plan.steps[:start], *missing, *existing)))
 
 
 def find_client_steps(plan: Plan) -> int:

@@ -7,13 +7,17 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder, CompactLog, RemoveOutdatedPorts
+from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
 from harness.procedures.steps._restore import FollowUp
 from harness.util.tagged_text import tag
 
 _NO_COMPACTION_NOTE = (
     "this saved plan does not compact the logs, so the members keep the bootstrap snapshot, which can split the "
     "cluster. Create a new plan, or run ovnswap apply recover afterwards, which then only compacts them"
+)
+_NO_RECONNECTION_NOTE = (
+    "this saved plan leaves the nodes that list no surviving member without sb until their ovs-ovn pod is replaced. "
+    "Create a new plan, which reconnects them first"
 )
 
 
@@ -33,7 +37,13 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
         saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _warn_about_ports(view)))))
     if _compacts(new_plan) and not _compacts(saved_plan):
         saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _NO_COMPACTION_NOTE))))
+    if _reconnects(new_plan) and not _reconnects(saved_plan):
+        saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _NO_RECONNECTION_NOTE))))
     return replace(saved_plan, checks=new_plan.checks)
+
+
+def _reconnects(plan: Plan) -> bool:
+    return any(isinstance(step, ReconnectAgents) for step in plan.steps)
 
 
 def _compacts(plan: Plan) -> bool:

@@ -12,6 +12,7 @@ from harness.cluster.names import CONTROLLER
 from harness.procedures.steps._command import RunCommand
 from harness.procedures.steps._compaction import CompactLog
 from harness.procedures.steps._ports import RemoveOutdatedPorts
+from harness.procedures.steps._reconnect import ReconnectAgents
 from harness.procedures.steps._restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
@@ -111,6 +112,7 @@ __all__ = [
     "PauseRollout",
     "PlanPhase",
     "Problem",
+    "ReconnectAgents",
     "Remove",
     "RemoveChassis",
     "RemoveDirectory",

@@ -43,7 +43,7 @@ from harness.runner.session import ObservedExecutor, Observer, OperatorDied
 
 EXEC_METHODS = (
     *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
-    *("remove_chassis", "restore_rows", "stage_backup", "compact_log"),
+    *("remove_chassis", "restore_rows", "stage_backup", "compact_log", "reconnect_agents"),
 )
 """The executor methods that change the cluster by running a command in a pod or on a node."""
 

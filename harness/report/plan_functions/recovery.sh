@@ -32,6 +32,43 @@ stop_central() (
     until_so 300 'ovn-central to stop' running_pods
 )
 
+# reconnect_agents IP...: give these sb addresses to each ovn-controller that
+# uses none of them, in 20 pods concurrently. A failure does not stop the plan,
+# because the rollout of ovs-ovn reconnects that node later.
+reconnect_agents() (
+  live=$(live_nodes) || fail "$live"
+  row='{.metadata.name}|{.spec.nodeName}{"\n"}'
+  rows=$(k get pod -l app=ovs -o "jsonpath={range .items[*]}$row{end}") &&
+    [ -n "$rows" ] || fail 'failed to list any pod with label app=ovs'
+  count=0
+  for row in $rows; do
+    case $live in *" ${row#*|} "*) ;; *) continue ;; esac
+    reconnect_controller "${row%|*}" "$@" &
+    count=$((count + 1))
+    [ $((count % 20)) != 0 ] || wait
+  done
+  wait
+)
+
+# reconnect_controller POD IP...: the current value has the protocol and port.
+reconnect_controller() (
+  pod=$1
+  shift
+  # shellcheck disable=SC2016 # The shell in the container expands the script.
+  script='key=external_ids:ovn-remote new=
+    old=$(ovs-vsctl --timeout=5 get Open_vSwitch . $key | tr -d \")
+    case $old in tcp:* | ssl:*) ;; *) exit 1 ;; esac
+    for ip in "$@"; do
+      case $old in *"[$ip]"*) exit 0 ;; esac
+      new="$new,${old%%:*}:[$ip]:${old##*:}"
+    done
+    ovs-vsctl --timeout=5 --no-wait set Open_vSwitch . "$key=${new#,}"'
+  for _ in 1 2 3; do
+    k exec "$pod" -c openvswitch -- sh -c "$script" sh "$@" && exit
+  done
+  say "  NOT RECONNECTED until the rollout replaces it: $pod"
+)
+
 # reset_agents: reset the sb index that each ovn-controller remembers. Otherwise
 # it rejects the new, shorter log as stale data. Nodes that are down are
 # skipped, because a restart also resets the index.

@@ -85,6 +85,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "delete_ports": ("n1", b"[]"),
     "stage_backup": (Database.NB, "n1", Path(__file__), "staged"),
     "reset_agents": (),
+    "reconnect_agents": (("10.0.0.1",),),
     "remove_chassis": ("n1",),
     "cordon": ("n1", True),
     "delete_node": ("n1",),
@@ -113,6 +114,32 @@ def test_every_mutating_method_fails_without_lock(server: ApiServer, config: Pat
         )
     assert server.changes() == []
     assert sent == []
+
+
+def test_reconnection_retries_and_reports_failing_pod_without_stopping(
+    server: ApiServer, executor: KubernetesExecutor
+) -> None:
+    """The pods on n1 succeed on the second attempt, pod 2 always fails, and n3 is NotReady."""
+    nodes = {"ovs-ovn-2": 2, "ovs-ovn-3": 3, **{f"ovs-ovn-{number}": 1 for number in range(10, 35)}}
+    for name, number in {**nodes, "ovs-ovn-dpdk-1": 1}.items():
+        item = pod(number)
+        item["metadata"] |= {"name": name, "labels": {"app": "ovs" if name in nodes else "ovs-dpdk"}}
+        item["status"]["containerStatuses"][0]["name"] = "openvswitch"
+        server.put(f"/api/v1/namespaces/kube-system/pods/{name}", item)
+    server.objects["/api/v1/nodes/n3"]["status"]["conditions"][0]["status"] = "False"
+    exec_targets: list[str] = []
+
+    def command(socket: Socket, arguments: list[str]) -> None:
+        name = socket.path.partition("/exec")[0].rpartition("/")[2]
+        exec_targets.append(name)
+        socket.end(0 if nodes[name] == 1 and exec_targets.count(name) == 2 and arguments[-1] == "fd00::4" else 1)
+
+    server.exec = command
+    reply = executor.reconnect_agents(("fd00::4",))
+    assert reply.ok
+    assert reply.text.startswith("25 of 26 ")
+    assert re.findall(r"ovs-ovn-\d+", reply.text) == ["ovs-ovn-2"]
+    assert set(exec_targets) == set(nodes) - {"ovs-ovn-3"}
 
 
 def test_ovs_agent_reset_error_names_only_pods_that_keep_failing(

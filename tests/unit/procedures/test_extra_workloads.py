@@ -34,14 +34,14 @@ def cluster(*names: str, dpdk_nodes: int = 0) -> ClusterView:
 def test_every_step_has_duration_estimate(names: tuple[str, ...]) -> None:
     view = cluster(*names)
     plan = guarded.remove(view, OLD_NODE)
-    assert len(estimate_durations(plan, view).seconds) == len(plan.steps) == 25 + 2 * len(names)
+    assert len(estimate_durations(plan, view).seconds) == len(plan.steps) == 25 + 2 * (IC in names)
 
 
-def test_duration_grows_with_number_of_dpdk_nodes() -> None:
+def test_duration_does_not_depend_on_number_of_dpdk_nodes() -> None:
     few, many = (cluster(DPDK, dpdk_nodes=nodes) for nodes in (1, 40))
     assert (
         estimate_durations(guarded.remove(many, OLD_NODE), many).total
-        > estimate_durations(guarded.remove(few, OLD_NODE), few).total + 60
+        == estimate_durations(guarded.remove(few, OLD_NODE), few).total
     )
 
 

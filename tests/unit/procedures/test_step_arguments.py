@@ -240,7 +240,7 @@ def list_commands(step: Step, view: ClusterView) -> list[str]:
 def observe_run(step: Step, view: ClusterView) -> tuple[object, ...]:
     """Return the decisions and the executor calls of ``step``, without any message text."""
     executor, has_failed = RecordingExecutor(view), False
-    if isinstance(step, steps.CompactLog):
+    if isinstance(step, steps.CompactLog | steps.ReconnectAgents):
         executor.inner = None  # The step looks for its method behind any wrappers.
     is_blocked = step.blocked(view) is not None
     # An action may rely on a leader, but the other preconditions would only hide the arguments that it uses.

@@ -53,6 +53,7 @@ CALLS = (
     "in_order",
     "back_up nb",
     "reset_agents",
+    "reconnect_agents 10.0.0.1",
     "compact_log nb",
     "resume",
     "roll_next 1",

@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from fake_kube._ovn_remote import read_ovn_remote
 from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
@@ -38,7 +39,6 @@ from harness.cluster import DATABASES, Database, _northd_lock, northd_probe
 from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._row_difference import TRANSACTION_COMMENT
 from harness.cluster._switch_ports import SELECT_SWITCHES
-from harness.cluster.addresses import split_list
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
 
@@ -514,13 +514,18 @@ _REAL_SERVER_ONLY = re.compile(
 
 
 async def vsctl(kube: Cluster, node: str, call: ProgramCall) -> int:
-    """Emulate ``ovs-vsctl`` so that users can check ovn-controller's sb addresses. No lab runs a vSwitch."""
+    """Emulate ``ovs-vsctl`` so that users can check and set ovn-controller's sb addresses. No lab runs a vSwitch."""
     args = [word for word in call.words if not word.startswith("--")]
-    env = next((pod.env for pod in kube.pods.values() if (pod.app, pod.node) == ("ovs", node) and pod.running), {})
+    # During a surge, both pods of a node use the same database, and the newer one has set ovn-remote last.
+    pods = [pod for pod in kube.pods.values() if (pod.app, pod.node) == ("ovs", node) and pod.running]
+    pod = max(pods, key=lambda pod: pod.serial, default=None)
     command = " ".join(args).replace("external-ids", "external_ids").replace("open_vswitch", "Open_vSwitch")
-    remote = ",".join(f"tcp:[{ip}]:{Database.SB.client_port}" for ip in split_list(env.get("OVN_DB_IPS", "")))
+    remote = read_ovn_remote(pod) if pod is not None else ""
     if command == "get Open_vSwitch . external_ids:ovn-remote":
         return call.write_lines([f'"{remote}"'])
+    if pod is not None and (change := re.fullmatch(r"set Open_vSwitch \. external_ids:ovn-remote=(\S+)", command)):
+        pod.ovn_remote = change[1].strip('"')
+        return 0
     if args == ["show"]:
         return call.write_lines([uid("ovs", node), "    Bridge br-int", "        fail_mode: secure"])
     raise Unknown(f"ovs-vsctl {' '.join(args)}: not supported by the lab")
