@@ -11,9 +11,6 @@ from collections.abc import Sequence
 OVS_APP = "ovs"
 """The ``app`` label of the ovs-ovn pods."""
 
-MAX_CONCURRENT_PODS = 20
-"""The number of pods in which the command runs concurrently. Each one needs a connection through the API server."""
-
 # The protocol and the port come from the current value, so the script needs no knowledge of the installation.
 # report/plan_functions/recovery.sh has a copy.
 _SCRIPT = (

@@ -23,12 +23,13 @@ STEP_GROUPS = {
     "recover": "Recover a database",
     "_restore": "Restore a backup",
     "_compaction": "Replace the bootstrap snapshot",
+    "_reconnect": "Reconnect nodes to sb",
     "_ports": "Delete outdated ports",
     "retire": "Remove a node from Kubernetes",
 }
 """The heading for each module of ``harness.procedures.steps`` that defines steps."""
 
-SUMMARY_ONLY_MODULES = ("repair", "recover", "_restore", "_compaction", "_ports")
+SUMMARY_ONLY_MODULES = ("repair", "recover", "_restore", "_compaction", "_reconnect", "_ports")
 """The modules whose steps get only a summary, except for :data:`MEMBERSHIP_STEPS`."""
 
 MEMBERSHIP_STEPS = (steps.AwaitVoter, steps.RemoveStale, steps.RestartWriter)

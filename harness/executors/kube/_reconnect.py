@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 
-from harness.cluster._sb_remote import MAX_CONCURRENT_PODS, build_reconnect_command
+from harness.cluster._sb_remote import build_reconnect_command
 from harness.executor import Reply
+from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.ovsdb_commands import APPCTL_TIMEOUT, EXEC_OVERHEAD
 from harness.executors.kube.pod_exec import ContainerRef, ExecJob
+
+_MAX_CONCURRENT_PODS = 20
+"""The limit of concurrent commands. Each one needs a connection through the API server."""
 
 _MAX_ATTEMPTS = 3
 _MAX_NAMED_PODS = 10
@@ -39,8 +43,8 @@ def _start_jobs(
     """Yield one job per container. The caller waits for each job, which limits the number of running jobs."""
     running: deque[tuple[ContainerRef, ExecJob]] = deque()
     for container in containers:
-        if len(running) == MAX_CONCURRENT_PODS:
+        if len(running) == _MAX_CONCURRENT_PODS:
             yield running.popleft()
         check_lock()
-        running.append((container, ExecJob(api, container, command, APPCTL_TIMEOUT + EXEC_OVERHEAD)))
+        running.append((container, pod_exec.ExecJob(api, container, command, APPCTL_TIMEOUT + EXEC_OVERHEAD)))
     yield from running

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import ClusterView, NodeFiles
-from harness.cluster._sb_remote import MAX_CONCURRENT_PODS, OVS_APP, build_reconnect_command
+from harness.cluster._sb_remote import OVS_APP, build_reconnect_command
 from harness.executor import Executor, Reply, find_agent_remotes
 from harness.procedures.steps.base import Step
 from harness.util.quoting import word
@@ -35,9 +35,8 @@ class ReconnectAgents(Step):
         where = f"-n {word(view.namespace)}"
         command = " ".join(map(word, build_reconnect_command(self.addresses)))
         reconnect = f'kubectl exec {where} $p -c openvswitch -- {command} || echo "NOT RECONNECTED: $p"'
-        limit = f"n=$((n + 1)); [ $((n % {MAX_CONCURRENT_PODS})) != 0 ] || wait"
         pods = f"$(kubectl get pod {where} -l app={OVS_APP} -o name)"
-        return (f"for p in {pods}; do {{ {reconnect}; }} & {limit}; done; wait",)
+        return (f"for p in {pods}; do {reconnect}; done",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         remotes = find_agent_remotes(executor)

@@ -33,21 +33,16 @@ stop_central() (
 )
 
 # reconnect_agents IP...: give these sb addresses to each ovn-controller that
-# uses none of them, in 20 pods concurrently. A failure does not stop the plan,
-# because the rollout of ovs-ovn reconnects that node later.
+# uses none of them. A failure does not stop the plan, because the rollout of
+# ovs-ovn reconnects that node later.
 reconnect_agents() (
   live=$(live_nodes) || fail "$live"
   row='{.metadata.name}|{.spec.nodeName}{"\n"}'
   rows=$(k get pod -l app=ovs -o "jsonpath={range .items[*]}$row{end}") &&
     [ -n "$rows" ] || fail 'failed to list any pod with label app=ovs'
-  count=0
-  for row in $rows; do
-    case $live in *" ${row#*|} "*) ;; *) continue ;; esac
-    reconnect_controller "${row%|*}" "$@" &
-    count=$((count + 1))
-    [ $((count % 20)) != 0 ] || wait
+  echo "$rows" | while IFS='|' read -r pod node; do
+    case $live in *" $node "*) reconnect_controller "$pod" "$@" ;; esac
   done
-  wait
 )
 
 # reconnect_controller POD IP...: the current value has the protocol and port.

@@ -10,7 +10,7 @@ import pytest
 
 from fake_kube._ovn_remote import read_ovn_remote
 from harness import scenario
-from harness.cluster import Database, Fact, Versions
+from harness.cluster import Fact, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import OK
 from harness.cluster.spec import ClusterSpec
@@ -99,12 +99,10 @@ def lose_members(lab, options, lost):
 
 
 def find_disconnected(lab):
-    """Return the running nodes whose ovn-controller has the address of no running sb server."""
-    servers = [machine.address for machine, _ in lab.machines.servers(Database.SB) if machine.powered]
-    pods = [
-        pod for pod in lab.kube.pods.values() if pod.app == "ovs" and lab.machines.require_machine(pod.node).powered
-    ]
-    return {pod.node for pod in pods if not any(f"[{server}]" in read_ovn_remote(pod) for server in servers)}
+    """Return the running nodes whose ovn-controller lacks the address of D, which is the only surviving member."""
+    running = {node for node in SPEC.node_names() if lab.machines.require_machine(node).powered}
+    pods = [pod for pod in lab.kube.pods.values() if pod.app == "ovs" and pod.node in running]
+    return {pod.node for pod in pods if f"tcp:[{SPEC.address(D)}]:6642" not in read_ovn_remote(pod).split(",")}
 
 
 def watch_rollout_start(lab):
@@ -121,7 +119,7 @@ def watch_rollout_start(lab):
     return seen
 
 
-@pytest.mark.parametrize("route", ["apply", pytest.param("plan.sh", marks=pytest.mark.slow), "commands"])
+@pytest.mark.parametrize("route", ["apply", pytest.param("plan.sh", marks=pytest.mark.slow)])
 def test_recovery_reconnects_nodes_before_rollout(lab, route, tmp_path, monkeypatch):
     plan, view = lose_members(lab, DEFER, (A, B))
     assert RECONNECT_NOTE in plan.notes
@@ -133,6 +131,19 @@ def test_recovery_reconnects_nodes_before_rollout(lab, route, tmp_path, monkeypa
     else:
         assert ROUTES[route](lab, plan, view, tmp_path) == ""
     assert seen == [set()]
+
+
+@pytest.mark.parametrize("is_export", [False, True])
+def test_commands_reconnect_running_nodes_despite_unreachable_ones(lab, is_export):
+    _, view = lose_members(lab, DEFER, (A, B))
+    assert find_disconnected(lab) == {C, D, E, F}
+    step = steps.ReconnectAgents((SPEC.address(D),))
+    call = step.called(view, first=False)
+    script = f"{required_functions([call])}\nns=kube-system\n{call}" if is_export else step.commands(view)[0]
+    result = run_command(lab, script)
+    assert result.code == 0, result.out
+    assert not find_disconnected(lab)
+    assert result.out.count("NOT RECONNECTED") == (0 if is_export else 2), "an export skips NotReady nodes"
 
 
 def test_saved_plan_without_step_warns_and_leaves_nodes_disconnected(lab):
