@@ -180,10 +180,10 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
     A copy of the running Raft cluster is included if its commit index is beyond the end of the running servers' logs.
     This happens if the leader lost its disk and restarted with its old server ID.
 
-    A copy of another Raft cluster is included, unless it is from another Kubernetes cluster or a recovery has replaced
-    it. If that copy has a single member, it may have been bootstrapped on an empty disk. It is then included only if
-    it has more entries than the running cluster, or if it has client writes and the running cluster also has a single
-    member.
+    A copy of another Raft cluster is included, unless it is from another Kubernetes cluster or a recovery or restore
+    has replaced it. If that copy has a single member, it may have been bootstrapped on an empty disk. It is then
+    included only if it has more entries than the running cluster, or if it has client writes and the running cluster
+    also has a single member.
     """
     copies = [copy for copy in copies if copy.database is database]
     pair = view.leader(database)
@@ -210,9 +210,25 @@ def _find_log_ends(view: ClusterView, database: Database, cluster_id: str) -> di
 
 def _may_have_rows(view: ClusterView, copy: DatabaseCopy, copies: Sequence[DatabaseCopy], threshold: int) -> bool:
     """Check whether ``copy``, which is of another Raft cluster, may have rows that the running database lacks."""
-    if was_replaced(copy, copies) or is_foreign(view, copy):
+    if was_replaced(copy, copies) or is_foreign(view, copy) or _was_discarded_by_restore(view, copy):
         return False
     return len(copy.members) > 1 or copy.index > threshold
+
+
+def _was_discarded_by_restore(view: ClusterView, copy: DatabaseCopy) -> bool:
+    """Check whether recorded offline restores lead from a cluster that had all rows of ``copy`` to the running one.
+
+    A restore sets aside only the members' files, so a former member keeps its file of the old cluster. That file stays
+    protected if it was ahead of the old cluster, or if the restored cluster has since been lost.
+    """
+    cluster_id = view.cluster_id(copy.database)
+    for run in reversed(view.runs):
+        if not run.old_cluster_id or run.find_installed_cluster(copy.database.value) != cluster_id:
+            continue
+        cluster_id = run.old_cluster_id
+        if cluster_id == copy.cluster_id:
+            return copy.node not in run.members and copy.commit <= run.old_log_index
+    return False
 
 
 def copies_possibly_ahead(view: ClusterView, node: str, files: NodeFiles) -> tuple[Database, ...]:

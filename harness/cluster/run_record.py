@@ -83,6 +83,8 @@ class RunRecord:
     """The method of a restore. It is empty if the run does not record its progress, like an exported script."""
     old_cluster_id: str = ""
     """The cluster ID of the restored database before the restore."""
+    old_log_index: int = 0
+    """The last log index of that cluster before the restore."""
     has_changed_files: bool = False
     """Whether a restore has started to set the old files aside."""
     unconfirmed: tuple[str, ...] = ()
@@ -149,6 +151,7 @@ _PROGRESS_FIELDS = (
     "backup_digest",
     "method",
     "old_cluster_id",
+    "old_log_index",
     "has_changed_files",
     "unconfirmed",
     "installed",

@@ -31,6 +31,8 @@ def add_initial_progress(record: RunRecord, plan: Plan, view: ClusterView, *, is
         if isinstance(step, RestoreBackup | StageBackup):
             method = OFFLINE if isinstance(step, StageBackup) else ONLINE
             old_cluster_id = view.cluster_id(step.database) or ""
+            if (leader := view.leader(step.database)) is not None:
+                record = replace(record, old_log_index=leader[1].log_end - 1)
             return replace(record, backup_digest=step.digest, method=method, old_cluster_id=old_cluster_id)
     earlier = find_unfinished_restore(view) or view.unfinished_run
     if earlier is None or plan.verb not in REBUILD_VERBS:

@@ -193,6 +193,8 @@ class KubernetesExecutor(ClusterExecutor):
         view = super().view()  # The servers respond at different times, so their reports must be reconciled.
         # A frozen server responds only when it continues. Dating that response back would hide the outage.
         view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))
+        if self.lock is not None:  # A step that deletes files must know which cluster a restore has replaced.
+            view = replace(view, runs=self.lock.runs)
         with_leader = [
             {node for node, status in view.statuses(db) if status.has_leader and view.leader(db)} for db in DATABASES
         ]
