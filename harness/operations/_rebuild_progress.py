@@ -60,7 +60,7 @@ class ProgressRecorder(ExecutorWrapper):
         record, method = self.record, action.method_name
         if method == "set_aside" and record.verb == PlanVerb.RESTORE:
             self._update(replace(record, has_changed_files=True))
-        elif method == "found_cluster" or isinstance(self._step, RestoreBackup):
+        elif method in ("found_cluster", "restore", "restore_rows"):
             databases = dict.fromkeys((*record.unconfirmed, str(action.arguments[0])))
             self._update(replace(record, unconfirmed=tuple(databases)))
         elif method == "scale" and action.arguments[0] == CENTRAL:
