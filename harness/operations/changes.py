@@ -28,6 +28,7 @@ from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
 from harness.operations.history import (
     describe_run,
+    find_run_to_resume,
     last_unfinished_run,
     read_run_record,
     resume_advice,
@@ -112,7 +113,7 @@ def resume_change(
     journal_record = read_run_record(journal, cluster.uid) if journal is not None else None
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            record, view = journal_record or last_unfinished_run(locked), locked.executor.view()
+            record, view = journal_record or find_run_to_resume(locked), locked.executor.view()
             if journal_record is not None and record.verb == PlanVerb.RESTORE:
                 record = _find_current_record(locked, record)
             _require_new_node(record, view)

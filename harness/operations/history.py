@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster._acceptance import Acceptance
 from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
+from harness.cluster.database_copy import FileInspector, all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
@@ -228,11 +228,25 @@ def last_unfinished_run(work: LockedCluster) -> RunRecord:
     record = run_record.unfinished(work.lock.runs)
     # Ignore an older unfinished run whose work is already done. ``ovnswap status`` does not show that run, so the
     # operator cannot mean it.
-    if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
+    is_older = record not in work.lock.runs[-1:]
+    if record is not None and is_older and not has_work_left(record, work.executor.view(), work.executor.files):
         record = None
     if record is None:
         raise NothingToDo("no unfinished run found on this cluster", todo="ovnswap status")
     return record
+
+
+def find_run_to_resume(work: LockedCluster) -> RunRecord:
+    """Return the run that ``resume`` continues. Raise :class:`NothingToDo` if the cluster has recorded none.
+
+    A restore advises resuming the change that preceded it. That must succeed even if Kubernetes has meanwhile
+    completed the change's last rollout.
+    """
+    record = run_record.unfinished(work.lock.runs)
+    changes = [run for run in work.lock.runs if run.verb != PlanVerb.RESTORE]
+    if record is not None and record in changes[-1:]:
+        return record
+    return last_unfinished_run(work)
 
 
 def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRequest:
@@ -244,13 +258,14 @@ def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRe
     return replace(request, node_address=address)
 
 
-def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
+def has_work_left(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
+    """Check whether the unfinished run ``record`` may still have steps to run."""
     try:
-        view = with_backups(executor.view(), [record])
-        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, executor.files)
+        view = with_backups(view, [record])
+        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, inspect_files)
     except OvnswapError as error:
-        return isinstance(error, NothingToDo) and not record.pending_steps
-    return False
+        return not isinstance(error, NothingToDo) or bool(record.pending_steps)
+    return True
 
 
 def read_run_record(path: Path, uid: str | None = None) -> RunRecord:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness.cluster import ClusterView
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
+from harness.operations._restore_during_change import check_unfinished_change
 from harness.operations._start_checks import add_start_checks
 from harness.procedures._installer_notes import add_installer_notes
 from harness.procedures.plan import Plan, is_python_procedure
@@ -77,6 +78,7 @@ def replan(
             todo="create a new plan: "
             f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.procedure)}",
         )
+    plan = check_unfinished_change(plan, view, inspect_files)
     return add_start_checks(request, plan, view, inspect_files, pace=pace, has_started=has_started)
 
 

@@ -110,8 +110,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     lines = [f"{run.verdict}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure; {steps}"]
     if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
         lines += [f"next:    {task.command}" for note in run.plan.notes if (task := find_tag(note, FollowUp))]
-        advice = "fewer than 3 members cannot tolerate a failure; add one with: ovnswap plan add NODE"
-        lines += [f"next:    {advice if min(map(len, run.end.members.values()), default=3) < 3 else 'ovnswap verify'}"]
+        lines += [f"next:    {_advise_after_success(run.end)}"]
     elif run.backend in LAB_BACKENDS:
         lines += ["lab:     this run used a lab; use --backend kube to change a real cluster"]
     if run.error is None:  # The steps have changed the cluster, even if the final check fails.
@@ -140,6 +139,14 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     if run.end is not None:
         lines += end_lines(run.end)
     return [*lines, *format_port_lines(run.plan, run.steps)]
+
+
+def _advise_after_success(end: EndCheckResult) -> str:
+    if (change := end.unfinished_change) is not None:
+        return f"the run to {change.description} is still unfinished; {change.advice}"
+    if min(map(len, end.members.values()), default=3) < 3:
+        return "fewer than 3 members cannot tolerate a failure; add one with: ovnswap plan add NODE"
+    return "ovnswap verify"
 
 
 _STOP_CAUSES = {
@@ -205,7 +212,11 @@ def end_lines(end: EndCheckResult) -> list[str]:
         lines.append(f"{name}:      {format_count(len(members), 'member')} ({', '.join(members)}), {leader_text}")
     lines += [f"problem: {clean(problem)}" for problem in end.problems]
     lines += [f"BROKEN:  {clean(violation)}" for violation in end.violations]
-    if not end.problems and not end.violations and not end.lost:
+    if end.problems or end.violations or end.lost:
+        return lines
+    if end.unfinished_change is not None:
+        lines.append("end:     all members are caught-up voters; addresses and labels were not checked")
+    else:
         lines.append("end:     healthy: all members are caught-up voters; addresses, labels and files match")
         lines += [
             f"except:  {clean(name)} keeps its old OVN_DB_IPS. To update it, see ovnswap explain DRIFT"
@@ -245,6 +256,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "problems": list(end.problems),
         "violations": list(end.violations),
         "inOrder": not (end.problems or end.violations or end.lost),
+        "unfinishedChange": end.unfinished_change and asdict(end.unfinished_change),
     }
     return {
         "apiVersion": API_VERSION,

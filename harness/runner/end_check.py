@@ -12,11 +12,22 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
+from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers
 from harness.procedures.plan import Plan
+from harness.procedures.steps import AwaitVoter
 from harness.runner.session import end_state
+from harness.util.tagged_text import find_tag
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, allowed after a run for every server to become a caught-up voter."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedChange:
+    """The tag of a restore's warning that another run is unfinished. ``advice`` has the commands that end that run."""
+
+    description: str
+    advice: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +48,8 @@ class EndCheckResult:
     abandoned_rows: tuple[str, ...] = ()
     deferred: tuple[str, ...] = ()
     """The DaemonSets whose OVN_DB_IPS is outdated, but lists a member of every quorum."""
+    unfinished_change: UnfinishedChange | None = None
+    """The change during which a restore ran. The settings that it has yet to update were not checked."""
 
 
 def wait_until_settled(executor: LabExecutor) -> None:
@@ -80,7 +93,9 @@ def check_end_state(
     end = replace(_read_end_state(executor, plan, history), before=before)
     end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
-    at_end = monitor.at_end(end, grades)
+    change = next(filter(None, (find_tag(check.seen, UnfinishedChange) for check in plan.checks)), None)
+    exempt = _list_properties_of_change(plan) if change is not None else ()
+    at_end = [violation for violation in monitor.at_end(end, grades) if violation.invariant not in exempt]
     lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)
     during_run = [v for grade in grades for v in monitor.violations_with_grade(grade)]
     others = [str(v) for v in (*during_run, *at_end) if v.invariant != NoLostWrite.id]
@@ -94,7 +109,18 @@ def check_end_state(
         deferred=tuple(workload.name for workload in find_deferred(end.view)) if finished else (),
         abandoned_rows=tuple(_describe_abandoned_rows(end, monitor)),
         unchecked_databases=_find_unchecked_databases(end),
+        unfinished_change=change,
     )
+
+
+def _list_properties_of_change(restore: Plan) -> tuple[str, ...]:
+    """Return the IDs of the end-state properties that an unfinished change has to establish, and ``restore`` does not.
+
+    An offline restore rebuilds the members from NODE_IPS, so they are part of its own result.
+    """
+    settings = (AddressAgreement.id, RolloutRestored.id)
+    rebuilds_members = any(isinstance(step, AwaitVoter) for step in restore.steps)
+    return settings if rebuilds_members else (*settings, SameMembers.id)
 
 
 def _find_unchecked_databases(end: EndState) -> tuple[str, ...]:
