@@ -5,8 +5,8 @@
 # with its version in BASE. A Python procedure is also gated if a module that it imports has changed. Run this from the
 # root of the repository. It needs only git and ovnswap, so it works in any CI system.
 #
-# ovnswap.toml states the cluster, and the arguments, size and stubs of each procedure. If that file has changed, every
-# procedure below DIRECTORY is gated.
+# ovnswap.toml states the cluster, and the arguments, size and stubs of each procedure. If that file or the cluster
+# file has changed, every procedure below DIRECTORY is gated.
 #
 # --time-budget is the budget of the whole job. It is divided equally among the subjects, and a subject gets less if
 # earlier ones ran late. Without it, each procedure gets the default budget of ovnswap gate.
@@ -54,7 +54,11 @@ git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base 
 old=$(mktemp -d) || exit 2
 trap 'rm -rf "$old"' EXIT
 since=$base
-git diff --quiet "$base" -- ovnswap.toml || since=$(git hash-object -t tree /dev/null) # The empty tree has no files.
+"${command[@]}" gate --list-cluster-files "${passed[@]}" >"$old/inputs" || die "cannot list the cluster files"
+mapfile -t inputs <"$old/inputs"
+if ! git --literal-pathspecs diff --quiet "$base" -- ovnswap.toml "${inputs[@]}"; then
+  since=$(git hash-object -t tree /dev/null) # The empty tree has no files.
+fi
 git diff -z --name-only --no-renames "$since" -- "$directory" >"$old/changed" || die "git diff failed"
 mapfile -d '' -t changed <"$old/changed"
 

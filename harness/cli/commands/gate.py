@@ -48,7 +48,7 @@ from harness.cli.inputs.programs import (
     read_file,
 )
 from harness.cli.options._gate import GateOptions as GateOptions  # noqa: PLC0414
-from harness.cli.options._gate import OptionResolver, load_gate_config
+from harness.cli.options._gate import OptionResolver, list_cluster_files, load_gate_config
 from harness.cli.options._stall import max_stall_option
 from harness.cli.options._stubs import load_stubs, stub_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option
@@ -240,6 +240,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     help="Run nothing. Treat the arguments as changed files, and print what must be gated, one per line. This includes "
     "the Python procedures below DIR that import them.",
 )
+@click.option("--list-cluster-files", "lists_cluster_files", is_flag=True, hidden=True)  # For ci/gate.sh.
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
@@ -267,6 +268,10 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
+    if context.params["lists_cluster_files"]:
+        if files := list_cluster_files(options):
+            write("\n".join(files), None)
+        return
     check_writable(options.path)
     if options.job_summary is not None:
         check_not_protected(options.job_summary)

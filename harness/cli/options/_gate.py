@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -102,6 +103,17 @@ def load_gate_config(options: GateOptions) -> GateConfig:
     for name in config.list_missing_files():
         print_message(f"warning: {path.name} lists {name!r}, but that file does not exist")
     return config
+
+
+def list_cluster_files(options: GateOptions) -> list[str]:
+    """Return the files below the current directory that state the cluster, and the targets of those that are links."""
+    path = options.config or find_config(Path.cwd())
+    config = load_config(path) if path is not None else GateConfig()
+    names = [*options.froms, *([str(path)] if path is not None else [])]
+    if config.cluster.file and not options.froms:
+        names.append(config.locate(config.cluster.file))
+    relative = (os.path.relpath(name) for name in (*names, *map(os.path.realpath, names)))
+    return [name for name in dict.fromkeys(relative) if name.partition(os.sep)[0] != os.pardir]
 
 
 class OptionResolver:

@@ -240,6 +240,7 @@ def test_script_fails_with_annotations_summary_and_reports_for_regressed_runbook
 
 
 RECORDING_GATE = """#!/bin/sh
+[ "$2" != --list-cluster-files ] || exit 0
 [ "$2" != --list-affected ] || exec printf 'runbooks.ours:%s\\n' remove add replace
 echo "$*"
 """
@@ -288,3 +289,32 @@ def test_script_gates_unchanged_runbook_on_newly_stated_release(repository: Path
     process = run_gate_step(repository)
     (report,) = (repository / "gate-report").glob("*/gate.json")
     assert json.loads(report.read_text())["subjects"][0]["kubeOvnReleases"] == ["v1.14.5"], process.stderr
+
+
+LISTING_GATE = f"""#!/bin/sh
+case $2 in --list-*) exec {shlex.quote(sys.executable)} -m harness.cli "$@" ;; esac
+echo "$*"
+"""
+"""A replacement for ``ovnswap`` that really selects the files, but only prints the arguments of each gate."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("named", "changed", "is_gated"),
+    [("./prod [1].txt", "prod [1].txt", True), ("link.txt", "prod [1].txt", True), ("prod [1].txt", "other", False)],
+)
+def test_script_gates_unchanged_runbook_only_if_stated_cluster_file_changed(
+    repository: Path, named: str, changed: str, is_gated: bool
+) -> None:
+    (repository / "ovnswap.toml").write_text(f"cluster = {{ file = '{named}' }}\n", encoding="utf-8")
+    (repository / "prod [1].txt").write_text("3 members", encoding="utf-8")
+    (repository / "link.txt").symlink_to("prod [1].txt")
+    git(repository, "add", ".")
+    git(repository, "commit", "-q", "-m", "cluster")
+    (repository / changed).write_text("5 members", encoding="utf-8")
+    git(repository, "add", ".")
+    (repository.parent / "gate").write_text(LISTING_GATE, encoding="utf-8")
+    env = {**os.environ, "OVNSWAP_COMMAND": "sh ../gate", "PYTHONPATH": str(ROOT)}
+    command = ["ci/gate.sh", "HEAD", "runbooks", "--strict"]
+    process = subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, timeout=60, check=True)
+    assert ("gate runbooks/plan.md" in process.stdout) is is_gated
