@@ -156,7 +156,9 @@ def _gate_plan(
     if subject.verb != PlanVerb.RECOVER:
         should_stop, pool = partial(settings.is_expired, started_at), settings.pool
         on_others = [replace(applicable[0], versions=versions) for versions in others]
-        other_cases = [subject.case(variant) for variant in all_stages.partition_clusters(subject, on_others)[0]]
+        on_others, skipped_releases = all_stages.partition_clusters(subject, on_others)
+        skipped = [*skipped_releases, *skipped]  # The text report shows only the first few.
+        other_cases = [subject.case(variant) for variant in on_others]
         runs.run_cases(
             partial(worker_pool.run, jobs=settings.jobs, should_stop=should_stop, executor=pool), other_cases
         )

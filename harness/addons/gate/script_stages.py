@@ -218,12 +218,12 @@ def gate_runbook(
         pairs,
         settings.corpus,
     )
-    on_others, _ = partition_clusters(
+    on_others, skipped_releases = partition_clusters(
         subject, [replace(shapes[0], versions=other) for other in settings.other_profiles]
     )
     result = runner.run_stages(on_progress, [_to_script_case(subject.case(shape)) for shape in on_others], *stages)
     result.findings = (*result.rate_findings(subject.findings(shapes[0])), *result.findings)
-    result.skipped_variants = tuple(skipped)
+    result.skipped_variants = (*skipped_releases, *skipped)
     if baseline is not None:
         runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
     if runner.first.code == 0 and not runner.first.refused:
