@@ -24,6 +24,15 @@ def list_new_node_hazards(verb: str, variants: Sequence[ClusterVariant], new_nod
     return hazards
 
 
+def explain_untested_hazards(variant: ClusterVariant) -> str:
+    """Return why a program gets no run with a hazard on ``variant``."""
+    if variant.spec.down or variant.spec.begin:
+        return "the cluster starts with a fault"
+    if variant.spec.members < 2:
+        return "the cluster has a single member"
+    return "not a single removal, addition or replacement"
+
+
 def list_observed_hazards(
     variant: ClusterVariant, old_node: str, new_node: str, stopped_nodes: Sequence[str]
 ) -> list[ClusterVariant]:

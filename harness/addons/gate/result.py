@@ -210,6 +210,8 @@ class GateResult:
     """The clusters that had a run, except those that reproduce a known failure."""
     other_releases: tuple[OtherReleaseRun, ...] = ()
     """The fault-free runs on the releases that do not decide the verdict."""
+    untested_hazards_reason: str = ""
+    """The reason why a program had no run with a known hazard, or ""."""
 
     @property
     def is_sample(self) -> bool:

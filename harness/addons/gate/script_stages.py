@@ -22,7 +22,7 @@ from harness.addons.gate._baseline import (
 )
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._fault_order import describe_script_sites, order_faults
-from harness.addons.gate._hazards import list_observed_hazards
+from harness.addons.gate._hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._program_lab import infer_program_lab
 from harness.addons.gate._script_baseline import ProgramBaseline
@@ -101,7 +101,8 @@ def gate_program(
     first_case = fault_free[0].case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.require_lab_dependencies(subject, runner.first)
-    fault_free[1:1] = _generate_hazard_cases(subject, runner.first, fault_free[0])
+    hazards = list(_generate_hazard_cases(subject, runner.first, fault_free[0]))
+    fault_free[1:1] = hazards
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
     run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
@@ -114,6 +115,8 @@ def gate_program(
     )
     if settings.should_stop():
         return result
+    if not hazards:
+        result.untested_hazards_reason = explain_untested_hazards(fault_free[0].variant)
     if baseline is not None and run_baseline is not None:
         runner.compare_with(baseline, run_baseline, result, difference)
     lint_findings = lint_script_run(

@@ -2,9 +2,16 @@
 
 import json
 import shlex
+from dataclasses import replace
 
 import pytest
 
+from harness.addons.gate.cluster_matrix import OLD_FILES
+from harness.addons.gate.engine import GateSettings
+from harness.addons.gate.report.text import gate_data
+from harness.addons.gate.script_stages import gate_program
+from harness.addons.gate.subject import Subject
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 
@@ -117,3 +124,22 @@ def test_script_that_stops_safely_after_member_failed_fails_only_if_strict(stric
     stopped = result["stories"] if strict else result["tolerated"]
     assert {run["verdict"] for run in stopped} == {"stuck"}
     assert bool(result["warnings"]) is not bool(strict)
+
+
+def test_pass_states_that_hazards_were_not_tested_if_script_changes_no_member(tmp_path):
+    (tmp_path / "change.sh").write_text(RESTART)
+    result = ovnswap("gate", "change.sh", *PINNED, "--", "db-2")
+    assert result.exit_code == ExitCode.OK
+    assert any(line.startswith("limits:") and "hazard" in line for line in result.stdout.splitlines())
+
+
+@pytest.mark.parametrize("has_fault", [False, True])
+def test_gate_reports_untested_hazards_only_if_cluster_starts_with_fault(has_fault, tmp_path):
+    spec = ClusterSpec(members=4, spares=1)
+    new_node = spec.node_names()[-1]
+    spec = replace(spec, begin=((OLD_FILES, new_node),) if has_fault else ())
+    (tmp_path / "change.sh").write_text(ADD)
+    subject = Subject.program("change.sh", ADD.encode(), spec, (new_node,))
+    result = gate_program(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=(spec.versions,)))
+    assert any(variant.hazard for variant in result.tested_variants) is not has_fault
+    assert bool(gate_data([result])["subjects"][0]["untestedHazards"]) is has_fault

@@ -103,6 +103,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
         yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:
         yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
+    if result.untested_hazards_reason:
+        yield Remark("limits", f"no hazard runs: {result.untested_hazards_reason}", "no hazard runs")
     if result.waived_steps:
         yield Remark("limits", result.waiver_description, "--accept-stall")
     if result.approval:

@@ -206,6 +206,8 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         f"skipped {shape.description}: {clean(reason)}"
         for shape, reason in result.skipped_variants[:MAX_SHOWN_FAILURES]
     )
+    if result.untested_hazards_reason:
+        yield f"no hazard runs: {result.untested_hazards_reason}"
     for stage in result.stages:
         more = "" if stage.is_complete else " (a sample)"
         void = f", {stage.ineffective_runs} in which the fault had no effect" if stage.ineffective_runs else ""
@@ -546,6 +548,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
             }
             for run in result.other_releases
         ],
+        "untestedHazards": result.untested_hazards_reason or None,
         "warnings": [remark.text for remark in list_run_warnings(result)],
         "maxStallSeconds": result.subject.max_stall,
         "substitution": result.subject.substitution or None,
