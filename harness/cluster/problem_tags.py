@@ -29,6 +29,8 @@ class ProblemKind(Enum):
     """The cluster view has no node with the requested name."""
     QUORUM_LOST = auto()
     """A database lost quorum while a script ran."""
+    DATABASE_DELETED = auto()
+    """Kube-OVN's leader checker deleted a database file, because NODE_IPS lists more servers than the cluster has."""
     SCRIPT_FAILED = auto()
     """A script failed or did not terminate. This alone does not mean that the cluster is unhealthy."""
 

@@ -21,7 +21,9 @@ from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
+from harness.cluster.problem_tags import ProblemKind
 from harness.errors import BadInput
+from harness.util.tagged_text import tag
 
 SIGKILL_EXIT_CODE = 137
 """The exit code of a container that was killed by SIGKILL."""
@@ -337,7 +339,8 @@ class BaseRuntime(ABC, Generic[M, C]):
         if container is not None:
             file = Database(db).file
             container.machine.wipe((file,))
-            self._log_action(f"{container.machine.name}: the leader checker deletes {file}")
+            description = f"{container.machine.name}: the leader checker deletes {file}"
+            self._log_action(tag(description, ProblemKind.DATABASE_DELETED))
 
     def _append_to_log(self, pod: Pod, line: str) -> None:
         container = self._running_container(pod)

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 from harness.addons.runbooks.execution._evidence import describe_change
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
-from harness.cluster import CENTRAL, Database
+from harness.cluster import Database
 from harness.cluster._explanation import Explanation
 from harness.cluster._pod_stops import StopReason
 from harness.cluster._quorum import QuorumSample
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.recording import Recording
-from harness.procedures.steps import Kick, SetEnv
+from harness.procedures.steps import Kick
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import Event
 from harness.runner._explain.failure import describe_quorum_loss, select_events
 from harness.runner._explain.stalls import find_longest_stall
+from harness.util.tagged_text import has_tag
 
 
 def explain_script_failure(run: ScriptRun) -> Explanation | None:
@@ -29,7 +30,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
         events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)
-    if run.container_actions and _has_kicked_listed_member(run):
+    if _has_deleted_database_after_kick(run):
         remedy = remedies.UPDATE_LIST_BEFORE_KICK  # Any later violation only follows from the deleted database.
     if run.stall is not None:
         problem, remedy = run.verdict[1][0], remedy or remedies.SHORTEN_STALL
@@ -41,11 +42,11 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     return Explanation(problem, events=selected, fix=remedy.text if remedy is not None else "")
 
 
-def _has_kicked_listed_member(run: ScriptRun) -> bool:
-    """Return whether a kick preceded every change of NODE_IPS, on a release whose leader then deletes its database."""
-    steps = (step for _, step in run.made if isinstance(step, Kick | SetEnv))
-    first = next((step for step in steps if isinstance(step, Kick) or step.workload == CENTRAL), None)
-    return isinstance(first, Kick) and run.first.versions.kube_ovn in INTEGRITY_CHECK_RELEASES
+def _has_deleted_database_after_kick(run: ScriptRun) -> bool:
+    """Return whether the leader checker deleted a database after a kick. Without a kick, the cause is another one."""
+    deletions = [at for at, action in run.container_actions if has_tag(action, ProblemKind.DATABASE_DELETED)]
+    kicks = [run.changes[number - 1].at for number, step in run.made if isinstance(step, Kick)]
+    return bool(deletions and kicks) and min(kicks) <= min(deletions)
 
 
 def _describe_loss(recording: Recording, loss: QuorumSample) -> str:

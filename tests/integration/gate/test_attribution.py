@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -84,3 +85,19 @@ def test_reboot_by_script_is_not_reported_as_injected_fault(tmp_path: Path) -> N
     assert find_invariant_id(result.failures[0]) == "P1"
     assert result.evidence is not None
     assert result.evidence.list_faults(result.evidence.end.at) == []
+
+
+@pytest.mark.parametrize("sets_list_first", [False, True])
+def test_fix_for_deleted_database_is_given_only_if_run_shows_deletion(tmp_path: Path, sets_list_first: bool) -> None:
+    # The paused rollout keeps the old list in the running pods.
+    set_list = f"{K} set env deploy/ovn-central NODE_IPS={SPEC.address(FIRST)},{SPEC.address(SECOND)}"
+    first = [f"{K} rollout pause deploy/ovn-central", set_list] if sets_list_first else []
+    (path := tmp_path / "job.sh").write_text("\n".join([*first, KICK_NB, "sleep 30", ""]))
+    spec = replace(SPEC, versions=replace(SPEC.versions, kube_ovn="v1.15.9"))
+    result = run_script(path, spec, way=INTERPRETED)
+    assert explain_script_failure(result).fix == remedies.UPDATE_LIST_BEFORE_KICK.text
+    others = tuple(action for action in result.container_actions if "deletes" not in action[1])
+    assert 0 < len(others) < len(result.container_actions)
+    assert (
+        explain_script_failure(replace(result, container_actions=others)).fix != remedies.UPDATE_LIST_BEFORE_KICK.text
+    )
