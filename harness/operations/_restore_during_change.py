@@ -11,8 +11,8 @@ from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord, unfinished
 from harness.operations._step_records import find_author
+from harness.operations._unfinished_runs import has_work_left, resume_advice
 from harness.operations.capabilities import stops_central
-from harness.operations.history import has_work_left, resume_advice
 from harness.procedures._recovery.resume_restore import RESUMED
 from harness.procedures.plan import Plan
 from harness.runner.end_check import UnfinishedChange

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster._acceptance import Acceptance
 from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster.database_copy import FileInspector, all_copies, copies_ahead, with_backups
+from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
@@ -21,6 +21,8 @@ from harness.operations._deleted_nodes import find_deleted_old_node, with_inferr
 from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
 from harness.operations._step_records import find_author
+from harness.operations._unfinished_runs import has_work_left
+from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.procedures._bootstrap_advice import compact_before_start
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures._remedy import Remedy, describe_impasse
@@ -71,13 +73,6 @@ def describe_run(record: RunRecord) -> str:
     origin = f", run {record.run_id} by {record.who} on {record.host}, since {record.began}" if record.run_id else ""
     last_step = f", at step {record.step}" if record.step else ""
     return clean(f"{record.words}{origin}{last_step}")
-
-
-def resume_advice(record: RunRecord) -> str:
-    """Return the commands that resume or roll back an incomplete run."""
-    option = procedure_option(find_author(record))
-    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record.node) else ""
-    return f"to resume: ovnswap resume{option}{rollback}"
 
 
 def inspect_cluster(
@@ -256,16 +251,6 @@ def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRe
         return request
     address = record.node_address or with_inferred_address(record, locked.executor.view()).node_address
     return replace(request, node_address=address)
-
-
-def has_work_left(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
-    """Check whether the unfinished run ``record`` may still have steps to run."""
-    try:
-        view = with_backups(view, [record])
-        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, inspect_files)
-    except OvnswapError as error:
-        return not isinstance(error, NothingToDo) or bool(record.pending_steps)
-    return True
 
 
 def read_run_record(path: Path, uid: str | None = None) -> RunRecord:
