@@ -21,6 +21,8 @@ from harness.operations._deleted_nodes import find_deleted_old_node, with_inferr
 from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._evidence import add_evidence, find_started_unready_pods
 from harness.operations._step_records import find_author
+from harness.operations._unfinished_runs import has_work_left
+from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.procedures._bootstrap_advice import compact_before_start
 from harness.procedures._pending_steps import PendingSteps
 from harness.procedures._remedy import Remedy, describe_impasse
@@ -71,13 +73,6 @@ def describe_run(record: RunRecord) -> str:
     origin = f", run {record.run_id} by {record.who} on {record.host}, since {record.began}" if record.run_id else ""
     last_step = f", at step {record.step}" if record.step else ""
     return clean(f"{record.words}{origin}{last_step}")
-
-
-def resume_advice(record: RunRecord) -> str:
-    """Return the commands that resume or roll back an incomplete run."""
-    option = procedure_option(find_author(record))
-    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record.node) else ""
-    return f"to resume: ovnswap resume{option}{rollback}"
 
 
 def inspect_cluster(
@@ -228,11 +223,25 @@ def last_unfinished_run(work: LockedCluster) -> RunRecord:
     record = run_record.unfinished(work.lock.runs)
     # Ignore an older unfinished run whose work is already done. ``ovnswap status`` does not show that run, so the
     # operator cannot mean it.
-    if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
+    is_older = record not in work.lock.runs[-1:]
+    if record is not None and is_older and not has_work_left(record, work.executor.view(), work.executor.files):
         record = None
     if record is None:
         raise NothingToDo("no unfinished run found on this cluster", todo="ovnswap status")
     return record
+
+
+def find_run_to_resume(work: LockedCluster) -> RunRecord:
+    """Return the run that ``resume`` continues. Raise :class:`NothingToDo` if the cluster has recorded none.
+
+    A restore advises resuming the change that preceded it. That must succeed even if Kubernetes has meanwhile
+    completed the change's last rollout.
+    """
+    record = run_record.unfinished(work.lock.runs)
+    changes = [run for run in work.lock.runs if run.verb != PlanVerb.RESTORE]
+    if record is not None and record in changes[-1:]:
+        return record
+    return last_unfinished_run(work)
 
 
 def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRequest:
@@ -242,15 +251,6 @@ def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRe
         return request
     address = record.node_address or with_inferred_address(record, locked.executor.view()).node_address
     return replace(request, node_address=address)
-
-
-def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
-    try:
-        view = with_backups(executor.view(), [record])
-        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, executor.files)
-    except OvnswapError as error:
-        return isinstance(error, NothingToDo) and not record.pending_steps
-    return False
 
 
 def read_run_record(path: Path, uid: str | None = None) -> RunRecord:
