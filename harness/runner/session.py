@@ -301,6 +301,17 @@ class ObservedExecutor(ExecutorWrapper):
         self.observer.ended(how, reason, self.acts)
 
 
+def create_context(plan: Plan) -> RunContext:
+    """Return the initial state of the properties for a run of ``plan``."""
+    if plan.old is None and plan.new is None:
+        return RunContext(gated=is_guarded(plan.procedure))
+    old_address = plan.old.address if plan.old is not None else ""
+    is_joining = plan.verb not in (PlanVerb.REPAIR, PlanVerb.RECOVER)
+    new_address = plan.new.address if plan.new is not None and is_joining else ""
+    waived = PlanRequest.from_plan(plan).accepts_outage
+    return RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived)
+
+
 class MonitoredExecutor(ObservedExecutor):
     """An executor that checks the invariants itself, by passing every change and every polled view to a monitor.
 
@@ -317,16 +328,7 @@ class MonitoredExecutor(ObservedExecutor):
         recorder: RunRecorder | None = None,
         own: Sequence[type[Invariant]] = (),
     ) -> None:
-        context = RunContext()  # Without a plan, only the cluster's state is checked.
-        if plan is not None:
-            old_address = plan.old.address if plan.old is not None else ""
-            new_address = (
-                plan.new.address
-                if plan.new is not None and plan.verb not in (PlanVerb.REPAIR, PlanVerb.RECOVER)
-                else ""
-            )
-            waived = PlanRequest.from_plan(plan).accepts_outage
-            context = RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived)
+        context = RunContext() if plan is None else create_context(plan)  # Without a plan, only the state is checked.
         self.monitor = Monitor((*CATALOGUE, *own), context)
         super().__init__(executor, Observer(executor, self.monitor))
         self._on_margins = tell

@@ -12,8 +12,9 @@ from harness.cluster._explanation import Explanation, format_clock
 from harness.cluster._quorum import QuorumSample
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
-from harness.cluster.problem_tags import SetBy
+from harness.cluster.problem_tags import ProblemKind, SetBy
 from harness.errors import Refused, WaitTimeout
+from harness.executor import EventLog, find_optional_method
 from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
@@ -22,12 +23,12 @@ from harness.procedures._pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps._command import CommandFailed
 from harness.runner._explain import remedies
-from harness.runner._explain.causes import Cause, CauseFinder, Event
+from harness.runner._explain.causes import REPORTING_DELAY, Cause, CauseFinder, Event
 from harness.runner._explain.remedies import Remedy
 from harness.runner._explain.stalls import find_longest_stall
 from harness.runner._explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
-from harness.util.tagged_text import find_tag
+from harness.util.tagged_text import find_tag, has_tag
 
 MAX_EVENTS = 7
 """The maximum number of events in an explanation. The latest ones are kept."""
@@ -55,6 +56,9 @@ class FailureExplainer:
         self._departing = observer.monitor.context.leaves
         self._joining = observer.monitor.context.comes
         self._names_step_classes = names_step_classes
+        read_lab_events = find_optional_method(observer.lab, EventLog.told)
+        lab_events = read_lab_events() if read_lab_events is not None else ()
+        self._lab_events = [event for event in lab_events if event[0] >= self._trace.started]
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
         """Explain the worst of ``violations``, or else the step that did not finish, or else the first end problem.
@@ -77,7 +81,7 @@ class FailureExplainer:
         cause = self._causes.explain_stall(stall)
         started = [step for at, step in self._trace.steps if at <= stall.start + WRITE_INTERVAL]
         during = f", after the start of step {started[-1].number} ({started[-1].step.title})" if started else ""
-        return self._assemble(f"{stall}{during}", cause)
+        return self._assemble(f"{stall}{during}", cause, stall.end)
 
     def list_faults(self) -> list[Event]:
         """Return the faults that were injected during the run."""
@@ -127,7 +131,7 @@ class FailureExplainer:
             related = kicks[-1:] if violation.invariant == KickConfirmed.id else []
             cause = Cause(change, events=tuple(map(self._causes.describe, [*related, change])), remedy=remedy)
         problem = f"{violation.text.removeprefix('operator: ')} (at {format_clock(at)}, {violation.invariant})"
-        return self._add_stops(self._assemble(problem, cause), since=at)
+        return self._add_stops(self._assemble(problem, cause, at), since=at)
 
     def _find_lasting_loss(self, first: QuorumSample) -> QuorumSample:
         """Return the quorum loss that never ended, if there is one. Otherwise, return ``first``."""
@@ -145,13 +149,13 @@ class FailureExplainer:
         cause = self._causes.explain_quorum_loss(loss)
         if recovered_at is None:
             cause = self._causes.add_misplaced_pod(cause, loss, self._ended)
-        return self._add_stops(self._assemble(problem, cause), since=loss.at)
+        return self._add_stops(self._assemble(problem, cause, loss.at), since=loss.at)
 
     def _explain_stop(self, stop: Stop) -> Explanation:
         if isinstance(last_error := self._trace.stops[-1].error, StepsNotRun):
             return Explanation(f"{last_error.seen} ({last_error.why})", fix=last_error.todo)
         if isinstance(last_error, CommandFailed):  # The state of the cluster does not explain it.
-            return self._add_stops(self._assemble("", Cause()), since=stop.at)
+            return self._add_stops(self._assemble("", Cause(), stop.at), since=stop.at)
         if stop.step is None:
             problem = f"the plan was refused before its first step: {stop.error.seen}"
             return Explanation(problem, fix=stop.error.todo)
@@ -167,7 +171,7 @@ class FailureExplainer:
         faults = self._causes.list_faults(stop.at)
         if faults:
             cause = replace(cause, events=(*faults, *cause.events), remedy=self._find_rerun_remedy())
-        return self._add_stops(self._assemble("", cause), since=stop.at)
+        return self._add_stops(self._assemble("", cause, stop.at), since=stop.at)
 
     def _find_rerun_remedy(self) -> Remedy | None:
         """Return a fix that suggests a handover, if the last attempt stopped in a state that a handover resolves."""
@@ -202,7 +206,7 @@ class FailureExplainer:
             remedy = None if invariant == SameMembers.id and has_confirmed else remedies.BY_PROPERTY.get(invariant)
             cause = Cause(events=tuple(events), remedy=remedy)
         prefix = "the plan finished, but left a problem" if self._trace.has_finished else "the run left a problem"
-        return self._assemble(f"{prefix}: {problem}", replace(cause, events=(*faults, *cause.events)))
+        return self._assemble(f"{prefix}: {problem}", replace(cause, events=(*faults, *cause.events)), self._ended)
 
     def _explain_leftover(self, setter: SetBy) -> Cause:
         """Return the last change to the part of the end state that is wrong, or else the step that is missing."""
@@ -217,7 +221,21 @@ class FailureExplainer:
             )
         return Cause(change, events=events, remedy=remedy)
 
-    def _assemble(self, problem: str, cause: Cause) -> Explanation:
+    def _add_lab_events(self, cause: Cause, until: float) -> Cause:
+        """Add the actions of Kube-OVN's containers that preceded a problem at the time ``until``."""
+        events = [event for event in self._lab_events if event[0] <= until + REPORTING_DELAY]
+        deletion = next((event for event in events if has_tag(event[1], ProblemKind.DATABASE_DELETED)), None)
+        if deletion is None:
+            return replace(cause, events=(*cause.events, *events))
+        # Later events only follow from the deleted database, so they must not displace it.
+        cause = replace(cause, events=(*select_events([*cause.events, *events])[2 - MAX_EVENTS :], deletion))
+        kick = self._causes.find_last_change(deletion[0], lambda act: act.what == "kick")
+        if kick is None:
+            return cause
+        return Cause(kick, events=(self._causes.describe(kick), *cause.events), remedy=remedies.UPDATE_LIST_BEFORE_KICK)
+
+    def _assemble(self, problem: str, cause: Cause, until: float) -> Explanation:
+        cause = self._add_lab_events(cause, until)
         step = cause.change.step if cause.change is not None else None
         other_cause = ""
         if cause.fault:

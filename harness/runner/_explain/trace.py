@@ -108,6 +108,10 @@ class RunTrace:
 
         return record_progress
 
+    def leave_step(self) -> None:
+        """Record that later changes are not made by a step."""
+        self._step = None
+
     def record_poll(self, view: ClusterView) -> None:
         if view.at < self._next_leader_check:
             return
