@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from harness.cluster import Versions
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, OLDEST_KUBE_OVN, parse_release
 
-_FIRST_ROLLING_UPDATE = "v1.12.1"
+_FIRST_ROLLING_UPDATE = "v1.12.0"
 """The first release in which the ovs-ovn DaemonSet has the RollingUpdate strategy instead of OnDelete."""
 
 

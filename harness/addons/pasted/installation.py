@@ -269,10 +269,10 @@ def _assumed_central(pods: Sequence[Pod], node_ips: str) -> Workload:
 def _assumed_client(kind: str, name: str, app: str, value: str, count: int, release: str) -> Workload:
     """Build a client workload of ovn-central, with all ``count`` pods up to date.
 
-    Before Kube-OVN v1.12.1, ``ovs-ovn`` uses the OnDelete strategy (dist/images/install.sh). The same is assumed for an
+    Before Kube-OVN v1.12.0, ``ovs-ovn`` uses the OnDelete strategy (dist/images/install.sh). The same is assumed for an
     unknown release.
     """
-    strategy = "OnDelete" if kind == "DaemonSet" and _version_numbers(release) < (1, 12, 1) else "RollingUpdate"
+    strategy = "OnDelete" if kind == "DaemonSet" and _version_numbers(release) < (1, 12, 0) else "RollingUpdate"
     return Workload(kind, name, app, count, {"OVN_DB_IPS": value}, count, count, count, count, strategy=strategy)
 
 

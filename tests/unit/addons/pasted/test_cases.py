@@ -391,7 +391,13 @@ def test_kube_ovn_and_ovs_versions_are_parsed() -> None:
     assert (view.versions.kube_ovn, view.versions.ovs) == ("v1.12.30", "3.1.2")
     daemonset = view.workload("ovs-ovn")
     assert daemonset is not None
-    assert daemonset.strategy == "RollingUpdate", "this is the installer's default since v1.12.1"
+    assert daemonset.strategy == "RollingUpdate", "this is the installer's default since v1.12.0"
+
+
+@pytest.mark.parametrize(("release", "strategy"), [("v1.11.24", "OnDelete"), ("v1.12.0", "RollingUpdate")])
+def test_assumed_ovs_ovn_strategy_follows_release(release: str, strategy: str) -> None:
+    text = f"$ kubectl get deploy -o wide\novn-central 3/3 3 3 90d ovn-central kubeovn/kube-ovn:{release} app=x\n"
+    assert read(POD_TABLE, NB, SB, text).view.workload("ovs-ovn").strategy == strategy
 
 
 LONG_LISTING = """\
