@@ -26,7 +26,7 @@ from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.addresses import host_of, is_ip
-from harness.cluster.kube_ovn_releases import ovs_patch_release, ovs_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
@@ -103,8 +103,10 @@ class ParsedCluster:
         return self.view is not None and self.view.knows(fact)
 
 
-def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
+def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs: str = "") -> LabFromFiles:
     """Return a lab that mirrors the cluster described by the files in ``paths``.
+
+    If neither the options nor the files give an OVS release, use ``default_ovs``, or else the one that Kube-OVN ships.
 
     Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster. Raise :class:`Refused` if
     a cluster file is valid, but no server responded while it was collected, or a lab cannot have its members.
@@ -119,7 +121,8 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
                     database_files.is_database(file.read(16)) and Path(path).stat().st_size <= MAX_INPUT_BYTES * 4
                 )
         if is_database:
-            databases.append(database_files.summarize_file(Path(path).absolute(), options.ovs or EXAMPLE_VERSIONS.ovs))
+            ovs = override_versions(EXAMPLE_VERSIONS, None, options.kube_ovn, options.ovs, known_ovs=default_ovs).ovs
+            databases.append(database_files.summarize_file(Path(path).absolute(), ovs))
         else:
             texts.append(Text(display_name(path), files.read(path, "")))
             reject_saved_plan(texts[-1].content, path)
@@ -129,7 +132,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides) -> LabFromFiles
         raise describe_truncation(str(truncated_at))
     cluster = _parse_texts(texts, bool(databases), options)
     view, assumptions = cluster.view, list(cluster.assumptions)
-    releases = _resolve_versions(cluster, options, assumptions)
+    releases = _resolve_versions(cluster, options, assumptions, default_ovs=default_ovs)
     # Faults to reproduce on nodes that are up, each under the name that --initial-fault uses.
     initial_faults: list[tuple[str, Node]] = []
     if view is not None and not databases:
@@ -325,23 +328,18 @@ def _node_ips_order(
     return listed
 
 
-def _resolve_versions(cluster: ParsedCluster, options: LabOverrides, assumptions: list[str]) -> Versions:
+def _resolve_versions(
+    cluster: ParsedCluster, options: LabOverrides, assumptions: list[str], *, default_ovs: str
+) -> Versions:
     """Return the versions, taken from the options, the files or the example defaults, in that order of precedence."""
-    versions = override_versions(EXAMPLE_VERSIONS, options.kubernetes, options.kube_ovn, options.ovs)
-    seen = cluster.view.versions if cluster.view is not None else Versions(kubernetes=versions.kubernetes)
+    seen = Versions()
     if cluster.view is not None:
-        seen = replace(seen, kube_ovn=select_simulated_release(cluster.view))
+        seen = replace(cluster.view.versions, kube_ovn=select_simulated_release(cluster.view))
     known = {"kubernetes": cluster.has_fact(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
-    from_input = {
-        name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)
-    }
-    versions = replace(versions, **from_input)
-    release = from_input.get("kube_ovn") or options.kube_ovn
-    bundled_ovs = ovs_patch_release(versions.kube_ovn) if release and not options.ovs and not known["ovs"] else ""
-    if bundled_ovs and options.kube_ovn and ovs_release(options.kube_ovn) == EXAMPLE_VERSIONS.ovs:
-        bundled_ovs = EXAMPLE_VERSIONS.ovs  # Released replay commands have --kube-ovn, but omit --ovs for this value.
-    versions = replace(versions, ovs=bundled_ovs or versions.ovs)
-    origin = f", the version in Kube-OVN {versions.kube_ovn}" if bundled_ovs else ""
+    defaults = replace(EXAMPLE_VERSIONS, kubernetes=seen.kubernetes) if known["kubernetes"] else EXAMPLE_VERSIONS
+    release = options.kube_ovn or seen.kube_ovn or None
+    versions = override_versions(defaults, options.kubernetes, release, options.ovs, known_ovs=seen.ovs or default_ovs)
+    origin = f", the version in Kube-OVN {release}" if ovs_patch_release(release or "") else ""
     shown = ".".join(map(str, versions.kubernetes))
     guesses = {
         "kubernetes": f"Kubernetes is {shown} (--kubernetes)",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import closing
-from dataclasses import replace
 from functools import partial
 
 import click
@@ -15,6 +14,7 @@ from harness.cli.commands._stop import apply_stop
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
+from harness.cli.inputs._default_releases import with_recorded_releases
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.lab_spec import build_lab_spec
 from harness.cli.options._acceptance import accept_option
@@ -69,7 +69,7 @@ def _apply(
     parsed_options = RunOptions.from_context(context)
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if plan is not None and plan.lab is not None:
-        source = replace(source, releases=plan.lab)
+        source = with_recorded_releases(source, plan.lab)
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
     assert source.backend is not None, "a command that changes the cluster always has a backend"
     if unattended and (source.files or not source.is_cluster):

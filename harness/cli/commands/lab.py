@@ -121,7 +121,7 @@ def lab(
         return
     with block_signals():
         from harness.cli.inputs import new_cluster as labs
-        from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
+        from harness.cli.inputs._default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
         from harness.cli.inputs.lab_spec import build_lab_spec
         from harness.cli.options.run import reconstruct_command
@@ -152,12 +152,14 @@ def lab(
     if uses_current_releases:
         source = with_current_releases(source)
     else:
+        source = with_replayed_ovs(source) if game_day else source
         report_older_releases(source, "--game-day with a number" if game_day else "--seed")
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
     replay_command = shlex.split(reconstruct_command(context))
-    if not source.files:
-        releases = source.releases.options(ovs=source.backend == "sim").items()
+    spec = build_lab_spec(context, source)
+    if not source.files or source.options.kube_ovn:
+        releases = spec.versions.options(ovs=source.backend == "sim").items()
         replay_command += [
             word for option, release in releases if option not in replay_command for word in (option, release)
         ]
@@ -165,7 +167,6 @@ def lab(
     description = source.describe()
     if game_day is not None:
         description = f"{description.removesuffix(NO_SEED_DESCRIPTION)}game day (a random fault will be injected)"
-    spec = build_lab_spec(context, source)
     with labs.open_lab(source, spec) as cluster:
         code, is_healthy = _run_practice_session(
             cluster, description, command, speed, game_day, report, shlex.join(replay_command)

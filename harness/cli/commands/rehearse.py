@@ -18,7 +18,12 @@ from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
 from harness.cli import rehearsal_output as rehearsing
 from harness.cli.help_text import ADVANCED_SECTION
-from harness.cli.inputs._default_releases import report_older_releases, with_current_releases
+from harness.cli.inputs._default_releases import (
+    report_older_releases,
+    with_current_releases,
+    with_recorded_releases,
+    with_replayed_ovs,
+)
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
 from harness.cli.inputs.lab_spec import build_lab_from_source, build_lab_spec
@@ -383,15 +388,20 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
 
     Some input may come from an earlier ovnswap version and must reproduce the same run, so it keeps the original
     default releases. This applies to a saved plan without recorded releases, an exported plan (the file content
-    ``text``), ``--seed``, ``--replay-schedule`` and ``--at``.
+    ``text``), ``--seed``, ``--replay-schedule`` and ``--at``. Only a single run with one of these three options can be
+    a replay command, so only that run also keeps its OVS release if ``--kube-ovn`` is given.
     """
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
+    is_replay = options.is_one_run and bool(options.hits or options.tape_text or source.options.seed is not None)
     if plan is not None and plan.lab is not None:
-        return replace(source, releases=plan.lab)
+        source = with_recorded_releases(source, plan.lab)
+        return with_replayed_ovs(source) if is_replay else source
     if source.backend == "kind" and plan is None:  # No earlier ovnswap version could rehearse on kind.
         return with_current_releases(source)
     if relies_on_deletion_cost(text):  # These commands do not work on the original default release of Kubernetes.
         return with_current_releases(source)
+    if is_replay:
+        source = with_replayed_ovs(source)
     causes = {
         "a plan without recorded releases": plan is not None or is_export(text),
         "--at": bool(options.hits),

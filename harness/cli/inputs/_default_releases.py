@@ -5,15 +5,39 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.options.values import selected_versions
 from harness.cli.output import print_message
-from harness.cluster.kube_ovn_releases import ovs_patch_release
-from harness.cluster.spec import TODAY
+from harness.cluster import Versions
+from harness.cluster.kube_ovn_releases import ovs_release
+from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY
 
 
 def with_current_releases(source: ClusterSource) -> ClusterSource:
-    """Return ``source`` with the current releases as its defaults. The default OVS follows ``--kube-ovn``."""
-    ovs = ovs_patch_release(source.options.kube_ovn or TODAY.kube_ovn)
-    return replace(source, releases=replace(TODAY, ovs=ovs or TODAY.ovs))
+    """Return ``source`` with the current releases as its defaults."""
+    return replace(source, releases=TODAY)
+
+
+def with_recorded_releases(source: ClusterSource, recorded: Versions) -> ClusterSource:
+    """Return ``source`` with the releases of a saved plan as its defaults, unless input files describe the cluster."""
+    if source.files:
+        return source
+    # The recorded OVS belongs to the recorded Kube-OVN release.
+    is_same_release = source.options.kube_ovn in (None, recorded.kube_ovn)
+    return replace(source, releases=recorded, pinned_ovs=recorded.ovs if is_same_release else "")
+
+
+def with_replayed_ovs(source: ClusterSource) -> ClusterSource:
+    """Return ``source`` with the OVS release that a replay command without ``--ovs`` refers to.
+
+    ovnswap 0.1 and 0.2 omitted ``--ovs 3.1`` from replay commands, even next to ``--kube-ovn``. Another OVS release
+    would produce a different run. Later versions print ``--ovs``.
+    """
+    if not source.files:
+        return replace(source, pinned_ovs=source.releases.ovs)
+    # With input files, OVS already followed Kube-OVN, but only to the branch and not to the patch release.
+    if ovs_release(source.options.kube_ovn or "") == EXAMPLE_VERSIONS.ovs:
+        return replace(source, pinned_ovs=EXAMPLE_VERSIONS.ovs)
+    return source
 
 
 def report_older_releases(source: ClusterSource, cause: str) -> None:
@@ -23,10 +47,10 @@ def report_older_releases(source: ClusterSource, cause: str) -> None:
     """
     if source.files:
         return
-    options, is_simulated = source.options, source.backend == "sim"
-    specified = {"--kubernetes": options.kubernetes, "--kube-ovn": options.kube_ovn, "--ovs": options.ovs}
-    current = with_current_releases(source).releases.options(ovs=is_simulated)
-    missing = [f"{option} {release}" for option, release in current.items() if not specified[option]]
+    is_simulated = source.backend == "sim"
+    selected = source.select_versions().options(ovs=is_simulated)
+    current = selected_versions(source.options, TODAY).options(ovs=is_simulated)
+    missing = [f"{option} {release}" for option, release in current.items() if release != selected[option]]
     if missing:
         print_message(
             f"note: {cause} selects the older default releases, so that earlier runs stay reproducible; "

@@ -57,6 +57,8 @@ class ClusterSource:
     """Whether neither a cluster nor a lab was specified, so :data:`DEFAULT_BACKEND` provides an example."""
     releases: Versions = EXAMPLE_VERSIONS
     """The lab's releases, unless options or files override them."""
+    pinned_ovs: str = ""
+    """The OVS release of a saved plan or a replayed run. It takes precedence over the one that ``--kube-ovn`` ships."""
 
     @classmethod
     def from_context(
@@ -200,13 +202,17 @@ class ClusterSource:
         """Return whether the source is a real cluster."""
         return self.backend in executors.CLUSTER_BACKENDS
 
+    def select_versions(self) -> Versions:
+        """Return the releases of a lab that is not modeled on input files."""
+        return selected_versions(self.options, self.releases, known_ovs=self.pinned_ovs)
+
     def spec(self) -> ClusterSpec:
         """Return the specification of the requested lab."""
         options = self.options
         return ClusterSpec(
             members=options.members,
             spares=options.spares,
-            versions=selected_versions(options, self.releases),
+            versions=self.select_versions(),
             time_scale=options.time_scale,
             begin=self.initial_faults(),
         )

@@ -41,7 +41,7 @@ def build_lab_from_source(
                 why="the input files define the cluster",
                 todo="remove the option",
             )
-    cluster = cluster_spec.spec_from_files(source.files, source.options)
+    cluster = cluster_spec.spec_from_files(source.files, source.options, default_ovs=source.pinned_ovs)
     initial_faults = cluster.spec.begin
     cluster = replace(
         cluster, spec=replace(cluster.spec, begin=tuple(dict.fromkeys((*initial_faults, *source.initial_faults()))))

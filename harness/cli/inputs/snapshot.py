@@ -151,7 +151,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     releases = {Fact.KUBERNETES: options.kubernetes, Fact.KUBE_OVN: options.kube_ovn}
     view = replace(
         parsed.view,
-        versions=selected_versions(options, parsed.view.versions),
+        versions=selected_versions(options, parsed.view.versions, known_ovs=parsed.view.versions.ovs),
         unknown=parsed.view.unknown - {fact for fact, release in releases.items() if release is not None},
         remarks=(*parsed.view.remarks, *remarks),
         accepted=options.accepted,
@@ -161,8 +161,11 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     collected_at, name = max(
         ((at, item.name) for item in texts if (at := collection_time(item.content))), default=(None, "")
     )
+    assumptions = parsed.assumptions
+    if view.versions.ovs != parsed.view.versions.ovs and not options.ovs:
+        assumptions += (f"OVS is {view.versions.ovs}, the version in Kube-OVN {view.versions.kube_ovn}",)
     snapshot = ClusterSnapshot(
-        view, names or "pasted output", parsed.files, parsed.assumptions, parsed.unread, read_at=collected_at
+        view, names or "pasted output", parsed.files, assumptions, parsed.unread, read_at=collected_at
     )
     has_file_checks = any(collection_time(item.content) and "check-cluster" in item.content for item in texts)
     snapshot = replace(snapshot, has_file_checks=has_file_checks, checked_nodes=parsed.checked_nodes)

@@ -16,7 +16,6 @@ from harness.cli.output import (
     print_message,
 )
 from harness.cluster import Versions
-from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 
@@ -143,13 +142,14 @@ class OptionResolver:
             max_stall=options.max_stall or procedure.max_stall or cluster.max_stall,
         )
         if not options.froms:  # A cluster file on the command line replaces the whole stated cluster.
+            # The stated OVS belongs to the stated Kube-OVN release.
+            is_other_release = bool(options.kube_ovn and cluster.kube_ovn and options.kube_ovn != cluster.kube_ovn)
             options = replace(
                 options,
                 members=options.members or procedure.members or cluster.members,
                 kubernetes=options.kubernetes or cluster.kubernetes,
                 kube_ovn=options.kube_ovn or cluster.kube_ovn,
-                # The stated OVS belongs to the stated Kube-OVN release.
-                ovs=options.ovs or (None if options.kube_ovn else cluster.ovs),
+                ovs=options.ovs or (None if is_other_release else cluster.ovs),
                 froms=(self._config.locate(cluster.file),) if cluster.file else (),
             )
             if options.froms and not Path(options.froms[0]).exists():
@@ -165,10 +165,7 @@ class OptionResolver:
 
 def _with_default_releases(options: GateOptions) -> GateOptions:
     """Return ``options`` with the releases to test. The current release takes the place of each unstated one."""
-    releases = options.cluster
-    if options.kube_ovn and not options.ovs:
-        releases = replace(releases, ovs=ovs_patch_release(options.kube_ovn) or None)
-    profiles = tuple(dict.fromkeys(selected_versions(releases, profile) for profile in CURRENT_PROFILES))
+    profiles = tuple(dict.fromkeys(selected_versions(options.cluster, profile) for profile in CURRENT_PROFILES))
     if options.strict:
         return replace(options, profiles=profiles)
     return replace(options, profiles=profiles[:1], other_profiles=profiles[1:])

@@ -138,7 +138,7 @@ _lab_options = combine_options(
         "new-address or retried-write.",
     ),
     shared_option("--kubernetes", metavar="1.20", help="Kubernetes release. 1.22 and later support pod-deletion-cost."),
-    shared_option("--kube-ovn", metavar="v1.13.15", help="Kube-OVN release."),
+    shared_option("--kube-ovn", metavar="v1.13.15", help="Kube-OVN release. Also selects the OVS that it ships."),
     shared_option("--ovs", metavar="3.1", help="sim: the OVS release whose Raft behavior is simulated."),
     shared_option(
         "--time-scale",

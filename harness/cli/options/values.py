@@ -53,9 +53,12 @@ class ClusterOptions(OptionGroup):
     accepted: tuple[Acceptance, ...] = ()
 
 
-def selected_versions(options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS) -> Versions:
+def selected_versions(
+    options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS, *, known_ovs: str = ""
+) -> Versions:
     """Return ``base_versions`` with the releases from ``--kubernetes``, ``--kube-ovn`` and ``--ovs`` applied.
 
+    ``--kube-ovn`` also selects the OVS that it ships, unless ``--ovs`` or ``known_ovs`` gives one.
     Raises :class:`BadInput` if one of these options is invalid.
     """
-    return override_versions(base_versions, options.kubernetes, options.kube_ovn, options.ovs)
+    return override_versions(base_versions, options.kubernetes, options.kube_ovn, options.ovs, known_ovs=known_ovs)

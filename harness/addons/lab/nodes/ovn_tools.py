@@ -108,9 +108,14 @@ class OvnTools:
             "ovsdb-tool": self._run_ovsdb_tool,
         }
 
+    def _format_ovs_release(self) -> str:
+        """Return the OVS release that the servers run, with its patch number."""
+        release = self._cluster.versions.ovs
+        return f"{release}.0" if release.count(".") == 1 else release
+
     async def _run_ovsdb_server(self, call: ProgramCall) -> int:
         if call.words in (["--version"], ["-V"]):
-            return call.write_lines([f"ovsdb-server (Open vSwitch) {self._cluster.spec.versions.ovs}.0"])
+            return call.write_lines([f"ovsdb-server (Open vSwitch) {self._format_ovs_release()}"])
         options, paths = split_options(call.words, valued="v")
         if not {"detach", "pidfile", "unixctl"} <= options.keys() or len(paths) != 1:
             raise Unknown(
@@ -291,7 +296,7 @@ class OvnTools:
         if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
             return 0
         if not target and args == ["version"]:
-            return call.write_lines([f"ovs-vswitchd (Open vSwitch) {self._cluster.spec.versions.ovs}.0"])
+            return call.write_lines([f"ovs-vswitchd (Open vSwitch) {self._format_ovs_release()}"])
         files = call.shell.files
         control = files.read(target) if files.is_file(target) else None
         if re.match(r"(ovs-|ovn-|ovsdb-|$)", posixpath.basename(target)):
