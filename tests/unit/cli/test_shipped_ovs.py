@@ -22,6 +22,7 @@ from tests.support.releases import SPARE
 RELEASE = ("--kube-ovn", "v1.14.31")
 SHIPPED_OVS = "3.3.9"
 """The OVS of :data:`RELEASE`. It differs from every default."""
+DEFAULT_SCHEDULE = "tape/1; happy"
 PASTED = tuple(str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
 ARGUMENTS = {
     "add": (SPARE,),
@@ -108,7 +109,7 @@ def test_gate_keeps_configured_ovs_unless_it_is_for_other_release(
         ("lab --seed 7 --kube-ovn v1.14.31 -- true", SHIPPED_OVS),
         # Earlier releases printed replay commands of these forms for runs on OVS 3.1.
         (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --at 2:after:crash@{OLD_NODE}", "3.1"),
-        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --tape 'tape/1; happy'", "3.1"),
+        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --replay-schedule '{DEFAULT_SCHEDULE}'", "3.1"),
         ("rehearse remove.json --kube-ovn v1.14.31 --seed 7 --calm", "3.1"),
         ("lab --kube-ovn v1.14.31 --game-day 7 -- true", "3.1"),
     ],
