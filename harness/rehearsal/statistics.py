@@ -12,6 +12,7 @@ from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import Violation, find_invariant_id
+from harness.rehearsal._cell_results import CellResults, RunResult
 from harness.rehearsal._exposure import FailureCost
 from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.case import Case
@@ -67,6 +68,7 @@ class RehearsalTally:
         by_fault: The same counts for each fault name, or each comma-separated pair of names.
         stalls: The longest nb and sb write stalls, with the same keys as ``by_fault``.
         tried: The (step number, fault name) combinations that were tested.
+        by_cell: The worst run and the verdicts of each of those combinations.
         by_invariant: The number of failed runs that violated each invariant.
         worst: The worst value of each metric, such as the time without quorum. Exempt runs are left out.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
@@ -81,6 +83,7 @@ class RehearsalTally:
         self.by_fault: dict[str, Counter[Verdict]] = {}
         self.stalls: dict[str, tuple[float, float]] = {}
         self.tried: set[FaultStepCombination] = set()
+        self.by_cell: dict[FaultStepCombination, CellResults] = {}
         self.by_invariant: Counter[str] = Counter()
         self.worst: dict[str, WorstValue] = {}
         self.passed_with_quorum_loss = 0
@@ -125,7 +128,11 @@ class RehearsalTally:
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1
         nb, sb = self.stalls.get(name, (0.0, 0.0))
         self.stalls[name] = max(nb, summary.stalls[0]), max(sb, summary.stalls[1])
-        self.tried |= fault_step_combinations([summary.case])
+        combinations = fault_step_combinations([summary.case])
+        self.tried |= combinations
+        result = RunResult.from_summary(summary)
+        for combination in sorted(combinations):
+            self.by_cell.setdefault(combination, CellResults(result)).add(result)
         if summary.verdict is not Verdict.LAID:
             self._update_worst(summary)
         if summary.verdict in (Verdict.DONE, Verdict.REFUSED) and _has_lost_quorum(summary):
