@@ -20,7 +20,7 @@ from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
-_OUTCOME_NAMES = VERDICT_NAMES | {Verdict.LAID: "exempt"}
+OUTCOME_NAMES = VERDICT_NAMES | {Verdict.LAID: "exempt"}
 _OUTCOME_MEANINGS = {
     Verdict.DONE: "The change finished, and the cluster is healthy.",
     Verdict.REFUSED: "The procedure stopped safely and gave a reason. The change did not finish.",
@@ -45,7 +45,7 @@ def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageS
     tally = rehearsal.tally
     baseline = {"stall": max(fault_free.stalls), "tolerance 0": fault_free.at_zero, "no quorum": fault_free.without}
     rows = tuple(
-        (METRIC_NAMES[metric], _format_seconds(seconds), *_worst_case_cells(tally.worst.get(metric)))
+        (METRIC_NAMES[metric], format_seconds(seconds), *_worst_case_cells(tally.worst.get(metric)))
         for metric, seconds in baseline.items()
     )
     worst_heading = "worst case with two faults" if rehearsal.pairs else "worst case with one fault"
@@ -71,18 +71,18 @@ def _describe_fault_free_run(run: RunSummary) -> str:
     if run.verdict is Verdict.DONE:
         return "Without faults, the change finished and left a healthy cluster."
     reason = f": {format_violation(run.reasons[0])}" if run.reasons else "."
-    return f"Even without faults, the run ended {_OUTCOME_NAMES[run.verdict]}{reason}"
+    return f"Even without faults, the run ended {OUTCOME_NAMES[run.verdict]}{reason}"
 
 
 def _worst_case_cells(worst: WorstValue | None) -> tuple[str, str]:
     """Return the worst value of a metric, and the faults of the run that had it."""
     if worst is None:
         return "not measured", "-"
-    faults = "; ".join(map(_describe_hit, worst.case.hits))
-    return _format_seconds(worst.seconds), faults if faults and worst.seconds else "-"
+    faults = "; ".join(map(describe_hit, worst.case.hits))
+    return format_seconds(worst.seconds), faults if faults and worst.seconds else "-"
 
 
-def _describe_hit(hit: PlannedFault) -> str:
+def describe_hit(hit: PlannedFault) -> str:
     target = f" on {_ROLE_NAMES.get(hit.node, hit.node)}" if hit.node else ""
     return clean(f"{hit.trouble}{target} at step {hit.step} ({describe_fault(hit.trouble)})")
 
@@ -91,7 +91,7 @@ def describe_fault(name: str) -> str:
     return SELECTABLE_FAULTS[name].words if name in SELECTABLE_FAULTS else "no fault"
 
 
-def _format_seconds(seconds: float) -> str:
+def format_seconds(seconds: float) -> str:
     """Format a duration in whole seconds. A short interruption is not rounded to zero."""
     return "less than 1 s" if 0 < seconds <= 0.5 else f"{seconds:,.0f} s"
 
@@ -100,7 +100,7 @@ def _runs_table(rehearsal: Rehearsal) -> Table:
     tally = rehearsal.tally
     outcomes = [verdict for verdict in Verdict if tally.verdicts[verdict]]
     rows = [
-        (_OUTCOME_NAMES[outcome], f"{tally.verdicts[outcome]:,}", _OUTCOME_MEANINGS[outcome]) for outcome in outcomes
+        (OUTCOME_NAMES[outcome], f"{tally.verdicts[outcome]:,}", _OUTCOME_MEANINGS[outcome]) for outcome in outcomes
     ]
     total = f"The full rehearsal of the selected fault types has {count_noun(rehearsal.total, 'run')}."
     if rehearsal.stopped:
@@ -132,8 +132,8 @@ def _faults_table(rehearsal: Rehearsal) -> Table:
         if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
             bad.add(len(rows))
         cells = (str(counts[outcome] or "-") for outcome in outcomes)
-        rows.append((name, describe_fault(name), *cells, *map(_format_seconds, stalls[name])))
-    names = (_OUTCOME_NAMES[outcome] for outcome in outcomes)
+        rows.append((name, describe_fault(name), *cells, *map(format_seconds, stalls[name])))
+    names = (OUTCOME_NAMES[outcome] for outcome in outcomes)
     headings = ("fault", "what happens", *names, "longest nb stall", "longest sb stall")
     notes = ["Each run is counted in the rows of both its faults."] if rehearsal.pairs else []
     if rehearsal.tally.exempt_runs:

@@ -1,7 +1,7 @@
 """Build the HTML report of a rehearsal, in the order in which a change board reads it.
 
-The verdict and the cluster's identity come first. The results, the plan, the rollback and the remaining risks follow.
-The details of the test and the timelines come last.
+The verdict and the cluster's identity come first, and then a grid of all results. The measurements, the plan, the
+rollback and the remaining risks follow. The details of the test and the timelines come last.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
 from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report._rehearsal_change import build_plan_section, build_rollback_section
+from harness.report._rehearsal_grid import build_grid
 from harness.report._rehearsal_results import build_faults_section, build_results_section
 from harness.report._rehearsal_risks import build_risks_section
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
@@ -83,6 +84,7 @@ def rehearsal_page(
         tables=(other_failures,) if other_failures.rows else (),
         runs=tuple(runs),
         backend=rehearsal.backend,
+        grid=build_grid(rehearsal, plan.steps, fails_without_faults=fault_free.has_failed),
         sections=(
             build_results_section(rehearsal, fault_free),
             build_plan_section(rehearsal, plan, view, baseline),

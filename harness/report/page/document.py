@@ -14,6 +14,7 @@ from markupsafe import Markup
 from harness.cluster import DATABASES
 from harness.cluster.event_tags import is_step_start
 from harness.cluster.recording import MarkKind, Recording
+from harness.report.page._grid import Grid
 from harness.report.page.spacetime import draw_diagrams
 from harness.report.page.svg import format_time
 from harness.report.page.timeline import MIN_STALL_SECONDS, configuration_intervals, draw_timeline
@@ -120,6 +121,8 @@ class Page:
     sections: tuple[PageSection, ...] = ()
     conclusion: tuple[str, ...] = ()
     """The lines below ``summary``, with the cause of a failure or the limits of a pass."""
+    grid: Grid | None = None
+    """The results by step and fault type, which appear before ``tables``."""
 
     @property
     def lab_label(self) -> str:
@@ -134,7 +137,10 @@ class Page:
 
 def render(page: Page) -> str:
     """Render the report as self-contained HTML, with inline CSS and charts and no scripts or external resources."""
-    style = resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8")
+    templates = resources.files("harness.report.page").joinpath("templates")
+    style = templates.joinpath("page.css").read_text("utf-8")
+    if page.grid is not None:
+        style += templates.joinpath("grid.css").read_text("utf-8")
     sections = [RunSection(number, run, tuple(map(_build_panel, run.shown))) for number, run in enumerate(page.runs, 1)]
     failures = [section for section in sections if any(shown.result[1] == "wrong" for shown in section.run.shown)]
     # Repeat the first explanation at the top, if tables would otherwise push it off the first screen.

@@ -9,6 +9,7 @@ import pytest
 from harness.report.page import render
 from tests.support.browser import measure_page, take_screenshot
 from tests.support.html_page import page, recording
+from tests.support.rehearsal_page import build_page
 
 LAPTOP, PHONE = 1366, 390
 
@@ -77,3 +78,28 @@ def test_report_renders_to_screenshot(tmp_path: Path, html: str) -> None:
         assert png.startswith(b"\x89PNG")
         assert int.from_bytes(png[16:20], "big") == width
         assert len(png) > 20_000  # A blank page is about a tenth of this size.
+
+
+@pytest.mark.parametrize("width", [LAPTOP, PHONE])
+def test_grid_shows_whole_command_of_focused_cell(tmp_path: Path, width: int) -> None:
+    metrics = measure_page(
+        tmp_path,
+        render(build_page()),
+        width,
+        """(d, w) => {
+            const shown = () => [...d.querySelectorAll('textarea')].filter(e => e.getClientRects().length);
+            const before = shown().length, frame = d.querySelector('.results-grid .wide');
+            d.querySelector('input[name=step-9]').focus();
+            shown()[0].focus();
+            const [command] = shown(), box = command.getBoundingClientRect();
+            return { before, commands: shown().map(e => e.value), wide: d.documentElement.scrollWidth,
+                scrolls: frame.scrollWidth > frame.clientWidth,
+                whole: box.top >= 0 && box.bottom <= w.innerHeight && box.right <= w.innerWidth
+                    && command.scrollHeight <= command.offsetHeight }; }""",
+    )
+    assert metrics["before"] == 0
+    (command,) = metrics["commands"]  # type: ignore[misc]
+    assert command.endswith("--at 9:during:bridge@ams-1")
+    assert metrics["whole"]
+    assert metrics["wide"] == width
+    assert metrics["scrolls"] == (width == PHONE)
