@@ -1,8 +1,15 @@
 """ovnswap's own procedures. They are called guarded because they keep quorum by checking before and after each change.
 
 These functions are the entry points for library users. Each one builds a plan and, unless ``PlanOptions.advised`` is
-false, adds a suggested fix to every check that blocks the plan. See :mod:`harness.procedures.membership` for how the
-steps are chosen.
+false, adds a suggested fix to every check that blocks the plan.
+
+:func:`remove`, :func:`add` and :func:`replace` each list their steps for three healthy members on the current release,
+with the reason for each step. A test compares these lists with the plans. The steps are classes in
+:mod:`harness.procedures.steps`, and act on ovn-central unless they name another workload. ``SetEnv`` sets a client's
+OVN_DB_IPS. Leadership transfers are not steps: the runner makes them when a step needs them.
+
+Other sizes, releases and states can need other steps. :mod:`harness.procedures.membership` chooses them, and
+``docs/explanation/plan-order.md`` explains how.
 """
 
 from __future__ import annotations
@@ -27,6 +34,46 @@ def remove(view: ClusterView, name: str, options: PlanOptions = _DEFAULT_OPTIONS
     """Return a plan that removes the node ``name`` from ovn-central.
 
     Raise :class:`NothingToDo` if it is already fully removed, and :class:`BadInput` if the node does not exist.
+
+    These steps remove C from the members A, B and C. Two voters lose quorum if one restarts, so the restarts come
+    before the kicks. ``MoveMonitor`` follows if kube-ovn-monitor runs on C.
+
+    Check and back up:
+       1  AwaitInOrder                        Start only if every member is a caught-up voter.
+       2  Backup nb                           A copy is the last resort if the change goes wrong.
+       3  Backup sb                           sb is a separate Raft cluster, with its own data.
+
+    Take control of the rollout:
+       4  SetMinReadySeconds 30               Leave time to pause again before Kubernetes replaces a second pod.
+       5  PauseRollout                        Otherwise, the new NODE_IPS would restart pods without a Raft check.
+
+    Restart A and B while there are three voters:
+       6  KeepPodForLast C                    C must vote while A and B restart.
+       7  SetEnv NODE_IPS A,B                 This changes only the pod template, because the rollout is paused.
+       8  RollNextPod 1 of 3                  Restart A or B. The other member and C keep quorum.
+       9  RollNextPod 2 of 3                  Restart the other member, once the first has caught up.
+
+    Remove C:
+      10  Unlabel C                           Not earlier, because C would lose its pod if it rebooted unlabeled.
+      11  RollNextPod 3 of 3                  Stop C's pod. Its replacement stays Pending, because no node is free.
+      12  ConfirmAddresses A,B                If NODE_IPS was reverted, a later restart could add C again.
+      13  Remove C from nb                    Kick C. No restart is left, so two voters are enough.
+      14  Remove C from sb                    sb has its own list of members.
+      15  ScaleIn 2                           Delete the Pending pod, after checking that Kubernetes will choose it.
+
+    End the rollout:
+      16  ResumeRollout                       Every pod is updated, so this restarts nothing.
+      17  SetMinReadySeconds 0                Restore the value from before the run.
+      18  RolloutStatus                       Confirm that Kubernetes has no pod left to replace.
+      19  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
+
+    Clean up and update the clients:
+      20  ClearFiles C                        With its old files, C could not join again later.
+      21  SetEnv kube-ovn-controller A,B      Stop it from trying C's address.
+      22  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      23  SetEnv ovs-ovn A,B                  This restarts a pod on every node, so it comes last.
+      24  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
+      25  ConfirmEnd A,B                      Another tool may have reverted a list, a label or the replica count.
     """
     return _add_advice(plan_removal(view, name, options), view, options)
 
@@ -35,6 +82,45 @@ def add(view: ClusterView, name: str, options: PlanOptions = _DEFAULT_OPTIONS) -
     """Return a plan that adds the node ``name`` to ovn-central.
 
     Raise :class:`NothingToDo` if it is already fully added, and :class:`BadInput` if the node does not exist.
+
+    These steps add D to the members A, B and C.
+
+    Check and back up:
+       1  AwaitInOrder                        Start only if every member is a caught-up voter.
+       2  Backup nb                           A copy is the last resort if the change goes wrong.
+       3  Backup sb                           sb is a separate Raft cluster, with its own data.
+       4  ClearFiles D                        Files from an earlier membership would keep D from joining.
+
+    Take control of the rollout:
+       5  SetMinReadySeconds 30               Leave time to pause again before Kubernetes replaces a second pod.
+       6  PauseRollout                        Otherwise, the new NODE_IPS would restart pods without a Raft check.
+
+    Let D join before any member restarts:
+       7  Label D                             ovn-central runs only on labeled nodes.
+       8  Scale 4                             Create a pod for D. It cannot start, because its NODE_IPS lacks D.
+       9  AwaitPodOn D                        Without this pod, the rollout could restart a member before D joins.
+      10  SetEnv NODE_IPS A,B,C,D             D is last, because the first address may bootstrap a new cluster.
+      11  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader, and D can soon become leader.
+      12  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      13  RollNextPod 1 of 4                  D's pod is not Ready, so it is replaced first. D joins nb and sb.
+
+    Restart A, B and C:
+      14  RollNextPod 2 of 4                  Each member needs D in its NODE_IPS. The other three keep quorum.
+      15  RollNextPod 3 of 4                  Restart the next member, once the previous one has caught up.
+      16  RollNextPod 4 of 4                  Restart the last member.
+
+    End the rollout:
+      17  ResumeRollout                       Every pod is updated, so this restarts nothing.
+      18  SetMinReadySeconds 0                Restore the value from before the run.
+      19  RolloutStatus                       Confirm that Kubernetes has no pod left to replace.
+      20  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
+
+    Update the clients:
+      21  SetEnv kube-ovn-controller A,B,C,D  Every plan sets the final list. Here, step 11 has already done so.
+      22  AwaitClients kube-ovn-controller    This waits only if step 21 changed the list.
+      23  SetEnv ovs-ovn A,B,C,D              This restarts a pod on every node, so it comes last.
+      24  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
+      25  ConfirmEnd A,B,C,D                  Another tool may have reverted a list, a label or the replica count.
     """
     return _add_advice(plan_addition(view, name, options), view, options)
 
@@ -44,6 +130,54 @@ def replace(view: ClusterView, old: str, new: str, options: PlanOptions = _DEFAU
 
     Raise :class:`NothingToDo` if the replacement is already complete. Raise :class:`BadInput` if a node does not exist,
     both names refer to the same node, or neither node belongs to ovn-central.
+
+    These steps replace C with D in the members A, B and C. D joins before C is kicked, so there are never fewer than
+    three voters. ``MoveMonitor`` follows if kube-ovn-monitor runs on C.
+
+    Check and back up:
+       1  AwaitInOrder                        Start only if every member is a caught-up voter.
+       2  Backup nb                           A copy is the last resort if the change goes wrong.
+       3  Backup sb                           sb is a separate Raft cluster, with its own data.
+       4  ClearFiles D                        Files from an earlier membership would keep D from joining.
+
+    Take control of the rollout:
+       5  SetMinReadySeconds 30               Leave time to pause again before Kubernetes replaces a second pod.
+       6  PauseRollout                        Otherwise, the new NODE_IPS would restart pods without a Raft check.
+
+    Let D join:
+       7  Label D                             ovn-central runs only on labeled nodes.
+       8  Scale 4                             Create a pod for D. It cannot start, because its NODE_IPS lacks D.
+       9  AwaitPodOn D                        Without this pod, the rollout could restart a member before D joins.
+      10  SetEnv NODE_IPS A,B,D               This is already the final list, so A and B restart only once.
+      11  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader, and D can soon become leader.
+      12  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      13  RollNextPod 1 of 4                  D's pod is not Ready, so it is replaced first. D joins nb and sb.
+
+    Remove C:
+      14  ConfirmAddresses A,B,D              If NODE_IPS was reverted, a restart could add C again or exclude D.
+      15  Remove C from nb                    Kick C first, so that quorum does not depend on it during a restart.
+      16  Remove C from sb                    sb has its own list of members.
+      17  Unlabel C                           Keep Kubernetes from scheduling another pod on C.
+      18  AwaitNotReady C                     The kicks make C's pod NotReady. Only then does a scale-down choose it.
+      19  ScaleIn 3                           Delete C's pod, after checking that Kubernetes will choose it.
+
+    Restart A and B while there are three voters:
+      20  RollNextPod 2 of 3                  A and B need D in their NODE_IPS. D's pod was the first of the three.
+      21  RollNextPod 3 of 3                  Restart the other member, once the first has caught up.
+
+    End the rollout:
+      22  ResumeRollout                       Every pod is updated, so this restarts nothing.
+      23  SetMinReadySeconds 0                Restore the value from before the run.
+      24  RolloutStatus                       Confirm that Kubernetes has no pod left to replace.
+      25  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
+
+    Clean up and update the clients:
+      26  ClearFiles C                        With its old files, C could not join again later.
+      27  SetEnv kube-ovn-controller A,B,D    Stop it from trying C's address.
+      28  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      29  SetEnv ovs-ovn A,B,D                This restarts a pod on every node, so it comes last.
+      30  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
+      31  ConfirmEnd A,B,D                    Another tool may have reverted a list, a label or the replica count.
     """
     return _add_advice(plan_replacement(view, old, new, options), view, options)
 
