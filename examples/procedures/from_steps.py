@@ -35,7 +35,10 @@ def remove(view: ClusterView, name: str) -> Plan:
     kick_and_scale = [steps.ConfirmAddresses(addresses), *kick, steps.ScaleIn(CENTRAL, len(addresses))]
 
     if is_running:
-        change = [steps.KeepPodForLast(old.node), *unlabel, set_node_ips, *_roll_pods(total), *kick_and_scale]
+        # Remove the label as late as possible. If the node reboots without it, the kubelet rejects the pod.
+        *restart_others, stop_old_pod = _roll_pods(total)
+        keep_old_pod = steps.KeepPodForLast(old.node)
+        change = [keep_old_pod, set_node_ips, *restart_others, *unlabel, stop_old_pod, *kick_and_scale]
     elif not outdated:
         # An earlier run has restarted the other pods. At most the old node's pod is left to replace.
         change = [*unlabel, set_node_ips, steps.RollNextPod(total, total, leaver=old.address), *kick_and_scale]
