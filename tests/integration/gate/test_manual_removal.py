@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from harness.addons.runbooks.execution.program import infer_program_cluster
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
@@ -21,6 +21,9 @@ from tests.support.paths import ROOT
 
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
 RUNS = 700 if os.environ.get("OVN_SAMPLE") == "all" else 10
+OLD_NODE = "kube-ovn-control-plane2"
+CHANGES = 19
+"""The number of changes that the procedure makes on the current release without a fault."""
 
 
 def test_translation_has_same_commands():
@@ -50,6 +53,41 @@ def test_manual_removal_passes_gate_as_written(page):
 def test_manual_removal_stops_safely_if_node_is_lost(fault):
     run = run_script(ENGLISH, infer_program_cluster(ENGLISH, ClusterSpec(), ()), [PlannedFault.parse(fault)])
     assert (run.code, run.failures) == (1, ()), run.output
+
+
+def run_on_current_release(*faults: str) -> ScriptRun:
+    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=TODAY), ())
+    return run_script(ENGLISH, spec, [PlannedFault.parse(fault) for fault in faults])
+
+
+def test_manual_removal_has_expected_number_of_changes():
+    assert len(run_on_current_release().changes) == CHANGES
+
+
+@pytest.mark.sampled("manual removal with faults", 16)
+@pytest.mark.parametrize("change", range(1, CHANGES + 1))
+@pytest.mark.parametrize("node", [OLD_NODE, "kube-ovn-control-plane3"], ids=["old", "remaining"])
+@pytest.mark.parametrize("fault", ["restart", "node-loss"])
+def test_manual_removal_finishes_or_stops_safely_after_node_failure_at_any_change(fault, node, change):
+    run = run_on_current_release(f"{change}:after:{fault}@{node}")
+    assert run.has_injected_fault
+    assert run.failures == (), run.output
+
+
+@pytest.mark.unsampled
+@pytest.mark.parametrize(("change", "is_paused"), [(8, False), (9, True)], ids=["rolling", "paused"])
+def test_manual_removal_rolls_back_with_quorum_if_old_node_reboots(change, is_paused):
+    run = run_on_current_release(f"{change}:after:restart@{OLD_NODE}")
+    assert ("timed out: is_healthy" in run.output) == is_paused, "only the loop's pause should wait for the node"
+    assert (run.code, run.failures, run.has_lost_quorum) == (1, (), False), run.output
+    assert run.output.endswith("successfully rolled out\ndeployment.apps/ovn-central patched\n")
+
+
+@pytest.mark.parametrize("node", [OLD_NODE, "kube-ovn-control-plane3"], ids=["old", "remaining"])
+def test_manual_removal_leaves_rollout_paused_if_node_is_lost_during_pause(node):
+    run = run_on_current_release(f"9:after:node-loss@{node}")
+    assert (run.code, run.failures) == (1, ()), run.output
+    assert run.output.endswith("timed out: is_healthy\n")
 
 
 @pytest.mark.slow
