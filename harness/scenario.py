@@ -36,9 +36,11 @@ from harness.procedures._handover import drop_finished_steps, plan_final_steps
 from harness.procedures._node_stop import check_live_stop
 from harness.procedures._pending_steps import PendingSteps, StepTracker
 from harness.procedures._stop_checks import is_allowed
+from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.request import PlanRequest, build_reference_plan
+from harness.procedures.steps import DeletePod
 from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
 from harness.report._switch_text import format_run_restarts
 from harness.report.scenario_runs import ExemptedViolation, current_log
@@ -412,6 +414,25 @@ def kick(executor: LabExecutor, name: str, databases: Iterable[Database] = DATAB
 
 def _is_removed(executor: LabExecutor, database: Database, address: str) -> bool:
     return health.removed_everywhere(executor.view(), database, address, ignore={address}) is None
+
+
+def restore_missing_pods(executor: LabExecutor) -> None:
+    """Run the commands that a refused plan suggests if a member on a running node has no pod. Otherwise, do nothing.
+
+    Kubernetes deletes NotReady pods first. If a pod fails just as another one is about to be deleted, its member is
+    left without a pod. No procedure can prevent that race, and the operator has to restore the pod before resuming.
+    """
+    view = executor.view()
+    members = health.all_member_hosts(view)
+    running_members = [node for node in view.nodes if node.ready and node.address in members]
+    if all(view.central_pod(node.name) is not None for node in running_members):
+        return
+    down = {node.name for node in view.nodes if not node.ready}
+    for step, _ in reconcile_steps(view):
+        if isinstance(step, DeletePod) and step.node in down and (pod := view.central_pod(step.node)):
+            executor.delete_pod(pod.name)  # The suggested command has --wait=false, because no kubelet confirms it.
+        else:
+            step.act(executor, view)
 
 
 def may_stop(executor: LabExecutor, *names: str) -> bool:

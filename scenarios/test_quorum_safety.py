@@ -33,8 +33,6 @@ from harness.executor import LabExecutor
 from harness.invariants import Invariant
 from harness.lab import Lab
 from harness.procedures import documented, guarded
-from harness.procedures.diagnosis.node_lists import reconcile_steps
-from harness.procedures.steps import DeletePod
 
 pytestmark = pytest.mark.ovn(backends=["sim"])  # Only the simulator can control the schedule.
 
@@ -115,22 +113,6 @@ NORTHD_BACKOFF = 24.0
 """The seconds for which ovn-northd's reconnection back-off can delay sb after a leader change."""
 
 
-def restore_missing_pods(cluster: LabExecutor, view: ClusterView) -> None:
-    """Run the commands that a refused plan suggests if a member on a running node has no pod.
-
-    Kubernetes deletes NotReady pods first. If a pod fails just as another one is about to be deleted, its member is
-    left without a pod. No procedure can prevent that race, and the operator has to restore the pod before resuming.
-    """
-    members = health.all_member_hosts(view)
-    down = {node.name for node in view.nodes if not node.ready}
-    if any(node.ready and node.address in members and view.central_pod(node.name) is None for node in view.nodes):
-        for step, _ in reconcile_steps(view):
-            if isinstance(step, DeletePod) and (pod := view.central_pod(step.node)) and step.node in down:
-                cluster.delete_pod(pod.name)  # The suggested command has --wait=false, because no kubelet confirms it.
-            else:
-                step.act(cluster, view)
-
-
 def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], Plan], fault: NodeFault | None) -> int:
     """Run a procedure, assert that it was safe, and return the number of members at the end."""
     view = cluster.view()
@@ -148,8 +130,8 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
 
         def plan_or_follow_advice(current: ClusterView) -> Plan:
             remaining = create_plan(current)
-            if remaining.refusals:
-                restore_missing_pods(cluster, current)
+            if remaining.refusals:  # The fault can make Kubernetes delete the wrong pod.
+                scenario.restore_missing_pods(cluster)
             return remaining
 
         # If the fault stops the procedure, it is resumed and must eventually finish.
@@ -234,5 +216,6 @@ def test_documented_removal_loses_quorum(ovn: Lab) -> None:
     assert (first_loss.running, first_loss.voters) == (1, 2)
     assert "NODE_IPS" in first_loss.step_title
     assert {loss.database for loss in outcome.quorum_losses} == set(DATABASES)
-    assert outcome.stall() > cluster.timing.election
+    assert outcome.stall(Database.NB) > cluster.timing.election
+    assert outcome.stall(Database.SB) > cluster.timing.election
     scenario.assert_end(outcome)  # No data is lost. assert_end allows this procedure's known quorum loss.
