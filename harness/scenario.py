@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-from harness._scenario.observation import Observation, observe_session
+from harness._scenario.observation import Observation, ObservedBlock
 from harness._scenario.outcome import Outcome
 from harness._scenario.outcome import expected_addresses as expected_addresses  # noqa: PLC0414
 from harness._scenario.outcome import read_end_state as read_end_state  # noqa: PLC0414
@@ -83,7 +83,7 @@ def observe(
     the block, wait up to ``HEALTHY_TIMEOUT`` for the cluster to recover, unless ``settle`` is false. A cluster that
     stays broken is not an error. ``own`` lists your own invariants, as for :func:`swap`.
     """
-    return observe_session(executor, None, settle=settle, own=own)
+    return ObservedBlock(executor, None, settle=settle, own=own)
 
 
 def swap(
@@ -101,7 +101,7 @@ def swap(
     become healthy. If the run stops, the runner's error is raised, with an explanation of the failure as a note.
     """
     __tracebackhide__ = True
-    with observe_session(executor, plan, settle=settle, own=own) as observation:
+    with ObservedBlock(executor, plan, settle=settle, own=own) as observation:
         observation.run(plan, pace=pace)
     return observation.outcome
 
@@ -175,7 +175,7 @@ def swap_with_faults(
             )
         return attempt
 
-    with observe_session(executor, plan, settle=True, own=own) as observation:
+    with ObservedBlock(executor, plan, settle=True, own=own) as observation:
         observation.run_attempts(run_and_resume)
     return observation.outcome
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from types import TracebackType
 
 from harness._scenario.outcome import Outcome, expected_addresses, read_end_state
 from harness._scenario.redirect import CallRedirect, is_redirected
@@ -70,8 +71,37 @@ class Observation:
         return attempt.result
 
 
+class ObservedBlock:
+    """The context manager of an observation. It removes ovnswap's own frames from the traceback of an error."""
+
+    def __init__(
+        self, executor: LabExecutor, plan: Plan | None, *, settle: bool, own: Sequence[type[Invariant]]
+    ) -> None:
+        self._block = _observe(executor, plan, settle=settle, own=own)
+
+    def __enter__(self) -> Observation:
+        __tracebackhide__ = True
+        try:
+            return self._block.__enter__()
+        except Exception as error:
+            hide_own_frames(error)
+            raise
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        __tracebackhide__ = True
+        try:
+            self._block.__exit__(kind, error, traceback)
+        except Exception as later_error:
+            hide_own_frames(later_error)
+            raise
+        if isinstance(error, Exception):  # contextlib has restored the error's original traceback.
+            hide_own_frames(error)
+
+
 @contextmanager
-def observe_session(
+def _observe(
     executor: LabExecutor, plan: Plan | None, *, settle: bool, own: Sequence[type[Invariant]]
 ) -> Iterator[Observation]:
     """Let a client write during the block, then collect the outcome and record it for pytest's summary.
@@ -157,7 +187,6 @@ def _explain_error(session: ScenarioExecutor, error: Exception) -> None:
     error.add_note(f"\n{session.explain(session.monitor.violations, [str(error) or repr(error)])}")
     if session.acts and session.history is not None:
         _record_metrics(session, RunConditions.STOPPED, session.history)
-    hide_own_frames(error)
 
 
 def _read_lab_events(session: ScenarioExecutor) -> tuple[tuple[float, str], ...]:

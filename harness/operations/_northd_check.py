@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster._northd_lock import ACTIVE_STATUS
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, Check
 from harness.executor import Reply
+from harness.operations._not_checked import report_not_checked
 from harness.procedures.diagnosis import advice_commands
 from harness.util.phrases import join_names
 from harness.util.quoting import clean
@@ -27,7 +28,7 @@ def verify_northd(view: ClusterView, executor: KubernetesExecutor) -> Check:
     """Query every instance until one is active, for at most :data:`RECHECK_SECONDS`."""
     nodes = sorted({pod.node for pod in view.pods_of(CENTRAL) if pod.active and pod.node})
     if not nodes or any(view.leader(database) is None for database in DATABASES):
-        return Check(NORTHD, WARN, "ovn-northd NOT CHECKED", "it cannot be active while a database has no leader")
+        return report_not_checked(NORTHD, "ovn-northd", "it cannot be active while a database has no leader")
     deadline = executor.now() + RECHECK_SECONDS
     while True:
         replies = {}
@@ -45,7 +46,7 @@ def _report_inactive(view: ClusterView, replies: dict[str, Reply]) -> Check:
     if unknown := [node for node, reply in replies.items() if _STATUS not in reply.text]:
         error = clean(replies[unknown[0]].text[:200]) or "no response"
         why = f"no other instance is active, and the query failed on {join_names(unknown)}: {error}"
-        return Check(NORTHD, WARN, "ovn-northd NOT CHECKED", why, "run ovnswap verify --canary")
+        return report_not_checked(NORTHD, "ovn-northd", why, "run ovnswap verify --canary")
     why = "no change in nb reaches sb, so new pods get no network"
     if paused := [node for node, reply in replies.items() if _PAUSED in reply.text]:
         commands = tuple(advice_commands.in_pod(view, node, "ovn-appctl -t ovn-northd resume") for node in paused)

@@ -24,6 +24,7 @@ from harness.cluster._switch_ports import (
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import OvnswapError
 from harness.executor import PortAccess
+from harness.operations._not_checked import report_not_checked
 from harness.operations._served_cluster import confirm_missing, describe_missing, is_expected_to_serve
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RemoveOutdatedPorts, RestoreBackup, StageBackup
@@ -118,7 +119,7 @@ def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float],
     """Fail for missing ports and shared addresses, and warn about ports that Kubernetes does not confirm."""
     leader = view.leader(Database.NB)
     if leader is None:
-        return [Check(PORTS, WARN, "ports NOT CHECKED", "nb has no leader")]
+        return [report_not_checked(PORTS, "ports", "nb has no leader")]
     client = PortClient(access, leader[0])
     checks: list[Check] = []
     try:
@@ -135,7 +136,7 @@ def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float],
         if missing := confirm_missing(client, access, ports, missing=missing, sleep=sleep):
             checks.append(_report_missing(view, missing))
     except OvnswapError as error:
-        return [*checks, Check(PORTS, WARN, "ports NOT CHECKED", error.seen)]
+        return [*checks, report_not_checked(PORTS, "ports", error.seen)]
     summary = f"{count_noun(len(ports), 'port')} in nb: none is missing, shares an address or contradicts Kubernetes"
     return checks or [Check(PORTS, OK, summary)]
 
@@ -158,7 +159,7 @@ def _check_comparison(
 ) -> Iterator[Check]:
     """Yield a warning for each difference that the controller has not resolved since the ports were read."""
     if comparison.unchecked:
-        yield Check(PORTS, WARN, "ports NOT CHECKED against Kubernetes", comparison.unchecked)
+        yield report_not_checked(PORTS, "owners of the ports", comparison.unchecked)
     for suspect in client.drop_changed(comparison.suspects):
         label, todo = ("outdated", "delete it") if suspect.is_outdated else ("in doubt", "delete it if it is unused")
         yield Check(PORTS, WARN, f"{label}: {suspect}", todo=todo, commands=(format_delete_command(view, suspect),))

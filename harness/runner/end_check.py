@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
 from harness.cluster._deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
@@ -62,10 +62,15 @@ def wait_until_settled(executor: LabExecutor) -> None:
     def is_settled() -> bool:
         view = executor.view()
         pods = (view.central_pod(node.name) for node in view.labelled() if node.ready)
-        return not health.all_problems(view) and all(pod is None or pod.ready for pod in pods)
+        return not health.all_problems(view) and all(pod is None or pod.ready or _is_unlisted(pod) for pod in pods)
 
     with contextlib.suppress(WaitTimeout):
         executor.wait(is_settled, SETTLE_TIMEOUT, "both databases to be healthy")
+
+
+def _is_unlisted(pod: Pod) -> bool:
+    """Check whether the pod's own NODE_IPS lacks its address. Such a pod never starts, so waiting is useless."""
+    return pod.address is not None and "NODE_IPS" in pod.env and pod.address not in split_list(pod.env["NODE_IPS"])
 
 
 def check_end_state(

@@ -23,6 +23,7 @@ from harness.errors import BadInput, ExitCode
 from harness.operations import connection
 from harness.operations._backup_files import describe_partial_result, verify_backups
 from harness.operations._northd_check import verify_northd
+from harness.operations._not_checked import describe_incomplete_result
 from harness.operations._port_checks import verify_ports
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
 from harness.procedures.remedies import diagnose
@@ -84,6 +85,8 @@ def verify(
             verdict = describe_partial_result(checks)
     else:
         checks = _check_cluster(ClusterOptions.from_params(context.params), canary=canary)
+        if form != "json":
+            verdict = describe_incomplete_result(checks)
     write(format_checklist(checks, form, add_cluster_arguments, verdict, details=details), path, folds=form != "json")
     if any(check.verdict == REFUSED for check in checks):
         context.exit(ExitCode.FAILED)

@@ -31,4 +31,4 @@ def hide_own_frames(error: Exception) -> None:
 
 def _is_own(entry: TracebackType) -> bool:
     package = str(entry.tb_frame.f_globals.get("__name__")).partition(".")[0]
-    return package in ("harness", "fake_kube", "fake_raft")
+    return package in ("harness", "fake_kube", "fake_raft", "contextlib")

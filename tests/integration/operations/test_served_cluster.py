@@ -110,6 +110,7 @@ def test_verify_and_status_pass_with_and_without_pods(start, pods):
     operators, _ = start(pods)
     code, checks = run(operators, "verify")
     assert (code, {"PORTS", "NORTHD"} & set(checks)) == (0, set())
+    assert operators.type("verify").stdout.startswith("healthy\n")
     assert operators.type("status", "--exit-code").exit_code == 0
 
 
@@ -240,6 +241,7 @@ def test_verify_reports_northd_unchecked_if_instance_does_not_respond(start, mon
     monkeypatch.setattr(KubernetesExecutor, "control_northd", lambda _executor, node, _command: replies[node])
     code, checks = run(operators, "verify")
     assert (code, checks["NORTHD"]["seen"]) == (0, "ovn-northd NOT CHECKED")
+    assert operators.type("verify").stdout.startswith("healthy as far as checked: NORTHD ")
 
 
 def check_deletion(operators, node):

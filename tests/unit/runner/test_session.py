@@ -42,6 +42,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         "delete_ports",
         *methods(ElectionTimers),
         *methods(LogCompaction),
+        "reconnect_agents",
     } - HARMLESS
     intercepted: list[str] = []
 

@@ -164,7 +164,9 @@ def _start_program(
         path = match[2]
         return match[1] + to_host_path(path) if path.startswith("/") or ".." in path.split("/") else match[0]
 
-    argv = [call.name, *(_PATH_ARGUMENT_PATTERN.sub(translate, word) for word in call.words)]
+    # The real socket's name contains the process ID. The lab's does not, so the daemon's name alone cannot find it.
+    words = [f"{RUN_DIRECTORY}/{host.northd_control.name}" if word == "ovn-northd" else word for word in call.words]
+    argv = [call.name, *(_PATH_ARGUMENT_PATTERN.sub(translate, word) for word in words)]
     variables = {
         name: _PATH_ARGUMENT_PATTERN.sub(translate, value)
         for name in FORWARDED_VARIABLES
