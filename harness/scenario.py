@@ -398,18 +398,29 @@ def power_off(executor: LabExecutor, name: str) -> None:
     wait_until_healthy(executor, down=(node.address,))
 
 
-def kick(executor: LabExecutor, name: str, databases: Iterable[Database] = DATABASES) -> None:
+def kick(executor: LabExecutor, name: str, databases: Iterable[Database] = DATABASES) -> bool:
     """Kick the node's server from each of ``databases`` without any safety check, as an operator would by hand.
 
-    Wait up to one election for the removal to be committed. Without quorum it never is, which is not an error.
+    Return whether each removal was committed within one election. Without quorum it is not, which is not an error.
     """
     address = lookup.find_node(executor.view(), name).address
-    for database in databases:
-        reply = executor.kick(database, leader(executor, database), raft_address(address, database.raft_port))
-        assert reply.ok, f"the {database} leader refused to kick {name}: {reply.text}"
-        with suppress(WaitTimeout):
-            is_committed = partial(_is_removed, executor, database, address)
-            executor.wait(is_committed, executor.timing.election, f"the removal of {name} from {database}")
+    results = [_kick_server(executor, database, address) for database in databases]
+    return all(results)
+
+
+def _kick_server(executor: LabExecutor, database: Database, address: str) -> bool:
+    with suppress(WaitTimeout):
+        executor.wait(lambda: executor.view().leader(database), executor.timing.election, f"a {database} leader")
+    view = executor.view()
+    server = view.leader(database) or next(iter(view.statuses(database)), None)
+    if server is None or not executor.kick(database, server[0], raft_address(address, database.raft_port)).ok:
+        return False
+    try:
+        is_committed = partial(_is_removed, executor, database, address)
+        executor.wait(is_committed, executor.timing.election, f"the removal of {address} from {database}")
+    except WaitTimeout:
+        return False
+    return True
 
 
 def _is_removed(executor: LabExecutor, database: Database, address: str) -> bool:

@@ -17,7 +17,7 @@ def test_kick_makes_leader_delete_its_database(ovn, release, is_affected):
     node = scenario.target(cluster, "leads-neither")
 
     with scenario.observe(cluster, settle=False) as run:
-        scenario.kick(cluster, node)
+        scenario.kick(cluster, node)  # The affected leader may exit before it commits the second kick.
         cluster.sleep(400)
 
     deletions = [event for _, event in run.outcome.lab_events if "leader checker deletes" in event]

@@ -231,7 +231,7 @@ class ObservedExecutor(ExecutorWrapper):
             monitor.record_response(act, text)
             violations += monitor.violations[earlier_violations:]
             if self.observer.trace is not None and (violations or not was_rejected):
-                self.observer.trace.record_change(act, violations)
+                self.observer.trace.record_change(act, violations, was_rejected=was_rejected)
         return result
 
     def sleep(self, seconds: float) -> None:

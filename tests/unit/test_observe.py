@@ -97,6 +97,17 @@ def test_observe_starts_without_quorum(create):
     scenario.assert_end(observation.outcome)
 
 
+def test_kick_without_quorum_returns_false_and_is_explained_as_rejected(create):
+    cluster = create()
+    with scenario.observe(cluster, settle=False) as observation:
+        cluster.inject(Fault(FaultKind.NODE_DOWN, (B, C)))
+        cluster.sleep(20)
+        assert not scenario.kick(cluster, B)
+    with pytest.raises(AssertionError, match="which was rejected") as raised:
+        scenario.assert_end(observation.outcome)
+    assert "operator kicked" not in str(raised.value)
+
+
 def test_observe_runs_several_plans(create):
     cluster = create(spares=1)
     with scenario.observe(cluster) as observation:
@@ -128,7 +139,7 @@ def test_observe_reports_plan_that_stopped_halfway_unless_it_is_resumed(create, 
 def test_repair_brings_back_kicked_member(create):
     cluster = create()
     with scenario.observe(cluster) as observation:
-        scenario.kick(cluster, C)
+        assert scenario.kick(cluster, C)
         cluster.sleep(120)
         observation.run(repair(cluster.view(), C, cluster.files))
     scenario.assert_end(observation.outcome)

@@ -105,7 +105,8 @@ class CauseFinder:
         actor = f"step {change.step.number}" if change.step is not None else action.actor
         if change.step is not None and change.step.attempt:
             actor += f" of attempt {change.step.attempt + 1}"
-        text = f"{actor} {self._describe_action(action)}"
+        description = f"ran: {action}, which was rejected" if change.was_rejected else self._describe_action(action)
+        text = f"{actor} {description}"
         return action.at, text if change.step is None else tag(text, change.step.reference)
 
     def _describe_action(self, action: OperatorAction) -> str:

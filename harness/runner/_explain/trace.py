@@ -43,6 +43,7 @@ class Change:
     action: OperatorAction
     step: StartedStep | None
     violations: tuple[Violation, ...]
+    was_rejected: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +120,11 @@ class RunTrace:
         if (node := find_unlisted_leader(view)) is not None:
             self.unlisted_leaders.append((view.at, node))
 
-    def record_change(self, action: OperatorAction, violations: Sequence[Violation]) -> None:
-        self.changes.append(Change(action, self._step if action.is_own else None, tuple(violations)))
+    def record_change(
+        self, action: OperatorAction, violations: Sequence[Violation], *, was_rejected: bool = False
+    ) -> None:
+        step = self._step if action.is_own else None
+        self.changes.append(Change(action, step, tuple(violations), was_rejected))
 
     def record_planning_error(self, at: float, error: OvnswapError) -> None:
         """Record an attempt for which no plan could be built, possibly because the change is complete."""

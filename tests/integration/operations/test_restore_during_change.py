@@ -112,6 +112,14 @@ def test_abort_and_rollback_succeed_after_restore(cluster, change, title, method
     assert_finished(cluster, {A, B, C})
 
 
+def test_restore_does_not_wait_for_pod_that_change_has_yet_to_list(cluster):
+    kill_before(cluster, "set NODE_IPS", *ADD)
+    assert not cluster.lab.view().central_pod(D).ready
+    started = cluster.lab.now()
+    restore(cluster)
+    assert cluster.lab.now() - started < end_check.SETTLE_TIMEOUT
+
+
 def test_resume_finishes_interrupted_restore_and_then_change(cluster):
     kill_before(cluster, "roll pod 3 of 3", *REPLACE)
     kill_before(cluster, "bootstrap", "restore", cluster.backup, *OFFLINE)
