@@ -134,10 +134,10 @@ def measure(name: str, kubeconfig: Path, uid: str, backup: Path, worker: str) ->
         if name == "step":
             executor.acquire("benchmark")
         api.request, pod_exec.run = count_calls("requests", api.request), count_calls("execs", pod_exec.run)
-        started, initial_mib = time.monotonic(), read_peak_mib()
+        started, initial_cpu, initial_mib = time.monotonic(), time.process_time(), read_peak_mib()
         result = f"{name}: {run_check(name, executor, backup, worker)}"
-        seconds = time.monotonic() - started
-        print(f"{result}: {seconds:.0f} s, {dict(counts)}, peak MiB {initial_mib} -> {read_peak_mib()}", flush=True)
+        times = f"{time.monotonic() - started:.0f} s, {time.process_time() - initial_cpu:.0f} CPU s"
+        print(f"{result}: {times}, {dict(counts)}, peak MiB {initial_mib} -> {read_peak_mib()}", flush=True)
 
 
 def run_with_writes(ports: RealPodPorts, node: str, *arguments: object) -> None:

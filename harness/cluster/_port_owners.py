@@ -145,6 +145,12 @@ class PortOwners:
         for name in names:
             by_port = {_name_port(name, namespace, provider): item for provider, item in assignments.items()}
             self.pods.setdefault(f"{namespace}/{name}", []).append(by_port)
+        self._add_allocations(pod, names, assignments)
+
+    def _add_allocations(self, pod: Mapping[str, Any], names: list[str], assignments: dict[str, Assignment]) -> None:
+        """Record the allocated ``assignments`` of ``pod``, by provider. Its ports are named after one of ``names``."""
+        metadata = pod["metadata"]
+        namespace = metadata["namespace"]
         is_running = not (_has_finished(pod) or metadata.get("deletionTimestamp"))
         for provider, assignment in assignments.items():
             if not assignment.is_binding:

@@ -62,7 +62,7 @@ class DeletionEvidenceReader:
         client = PortClient(executor, leader[0])
         ports = client.read_all()
         match = match_ports(ports, read_owners(executor, INTERFACE_OWNERS))
-        missing = match.missing if is_expected_to_serve(self._view, match) else ()
-        if missing := confirm_missing(client, executor, ports, missing=missing, sleep=executor.sleep):
+        candidates = match.missing if is_expected_to_serve(self._view, match) else ()
+        if missing := confirm_missing(client, executor, ports, missing=candidates, sleep=executor.sleep):
             return describe_missing(missing)
         return "" if match.serves_cluster else f"ports NOT CHECKED: {NO_MATCH}"

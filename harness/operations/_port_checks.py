@@ -49,7 +49,7 @@ from harness.util.quoting import clean, word
 
 PORTS = "PORTS"
 
-_Tables = Mapping[str, Mapping[str, str]]
+_Tables = Mapping[str, Mapping[str, bytes]]
 
 
 def add_port_preview(plan: Plan, view: ClusterView, access: PortAccess) -> Plan:
@@ -132,8 +132,8 @@ def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float],
         checks += [_warn_about_router_port(view, port) for port in orphans]
         comparison = compare_ports(access, ports)
         checks += _check_comparison(view, client, ports, comparison)
-        missing = comparison.match.missing if is_expected_to_serve(view, comparison.match) else ()
-        if missing := confirm_missing(client, access, ports, missing=missing, sleep=sleep):
+        candidates = comparison.match.missing if is_expected_to_serve(view, comparison.match) else ()
+        if missing := confirm_missing(client, access, ports, missing=candidates, sleep=sleep):
             checks.append(_report_missing(view, missing))
     except OvnswapError as error:
         return [*checks, report_not_checked(PORTS, "ports", error.seen)]

@@ -34,7 +34,7 @@ def check_files_before_deletion(
     """Check that deleting ``node`` destroys no data that the running databases may lack. Both must have a leader."""
     files = files or NodeFiles(node.name, None)
     names = [name for name in files.names or () if database_for_file(name) is not None]
-    describe = f"ovnswap collect | sh >cluster.txt; {format_node_script(view, [node.name])} >>cluster.txt"
+    describe = _format_collection(view, node)
     if in_place := [database.file for database in DATABASES if database.file in names]:
         seen = f"{node.name} has database files that were not set aside: {', '.join(in_place)}"
         todo = f"compare them with the running cluster, and follow the advice: {describe}; ovnswap status cluster.txt"
@@ -46,24 +46,37 @@ def check_files_before_deletion(
             _LAST_COPY, WARN, seen, "the other members had the data when that run ended", hosts=(node.address,)
         )
     if files.names is None or files.source is not FileSource.VERIFIED:
-        causes = [problem.error for problem in files.problems if not problem.name]
-        if files.names is None and read_evidence is not None:
-            evidence = read_evidence(node)
-            if not (doubt := _find_doubt(view, node, evidence, runs=runs)):
-                return _allow_worker(node, evidence)
-            causes = [doubt]
-        seen = f"cannot verify that {node.name} has no database files" + "".join(f" ({cause})" for cause in causes)
-        recheck = f"ovnswap check stop {word(node.name)} --permanent cluster.txt"
-        fix = f"list its files and check again: {describe}; {recheck}" if node.ready else "start the node again"
-        if view.from_input:
-            fix = f"use --backend kube, which recognizes a worker, or {fix}"
-        return _refuse_unless_accepted(view, node, seen, fix)
+        return _check_unverified_files(view, node, files, runs=runs, read_evidence=read_evidence)
     if not names:
         return Check(_LAST_COPY, OK, f"{node.name} has no database files")
     seen = f"{node.name} has database files that were set aside: {clean(', '.join(names))}"
     if any(_may_need_renamed_files(view, files, database) for database in DATABASES):
         return _refuse_unless_accepted(view, node, seen, "move these files to another machine")
     return Check(_LAST_COPY, WARN, seen, "they will be deleted with the machine", hosts=(node.address,))
+
+
+def _format_collection(view: ClusterView, node: Node) -> str:
+    return f"ovnswap collect | sh >cluster.txt; {format_node_script(view, [node.name])} >>cluster.txt"
+
+
+def _check_unverified_files(
+    view: ClusterView, node: Node, files: NodeFiles, *, runs: Sequence[RunRecord], read_evidence: EvidenceReader | None
+) -> Check:
+    """Refuse the deletion of ``node``, unless other evidence shows that it is an ordinary worker."""
+    causes = [problem.error for problem in files.problems if not problem.name]
+    if files.names is None and read_evidence is not None:
+        evidence = read_evidence(node)
+        if not (doubt := _find_doubt(view, node, evidence, runs=runs)):
+            return _allow_worker(node, evidence)
+        causes = [doubt]
+    seen = f"cannot verify that {node.name} has no database files" + "".join(f" ({cause})" for cause in causes)
+    fix = "start the node again"
+    if node.ready:
+        recheck = f"ovnswap check stop {word(node.name)} --permanent cluster.txt"
+        fix = f"list its files and check again: {_format_collection(view, node)}; {recheck}"
+    if view.from_input:
+        fix = f"use --backend kube, which recognizes a worker, or {fix}"
+    return _refuse_unless_accepted(view, node, seen, fix)
 
 
 def _find_doubt(view: ClusterView, node: Node, evidence: DeletionEvidence, runs: Sequence[RunRecord]) -> str:

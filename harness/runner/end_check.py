@@ -98,7 +98,7 @@ def check_end_state(
     end = replace(_read_end_state(executor, plan, history), before=before)
     end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
-    change = next(filter(None, (find_tag(check.seen, UnfinishedChange) for check in plan.checks)), None)
+    change = _find_unfinished_change(plan)
     exempt = _list_properties_of_change(plan) if change is not None else ()
     at_end = [violation for violation in monitor.at_end(end, grades) if violation.invariant not in exempt]
     lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)
@@ -116,6 +116,10 @@ def check_end_state(
         unchecked_databases=_find_unchecked_databases(end),
         unfinished_change=change,
     )
+
+
+def _find_unfinished_change(plan: Plan) -> UnfinishedChange | None:
+    return next(filter(None, (find_tag(check.seen, UnfinishedChange) for check in plan.checks)), None)
 
 
 def _list_properties_of_change(restore: Plan) -> tuple[str, ...]:

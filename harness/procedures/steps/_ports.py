@@ -28,7 +28,7 @@ MAX_LISTED_PORTS = 20
 
 RISK = "nb may contain ports of deleted or re-created pods, which make other pods unreachable"
 MANUAL_CHECK = "After the last step, run ovnswap verify, which prints a command to delete each one"
-ORPHAN_RISK = "its subnet is gone, and it would cut off a new subnet with the same range"
+ORPHAN_RISK = "its subnet is gone, and it would make a new subnet with the same range unreachable"
 VIP_ADVICE = "kube-ovn-controller does not create it again, so re-create the Vip object"
 
 
