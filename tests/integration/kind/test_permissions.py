@@ -19,9 +19,12 @@ pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
 def test_apply_is_refused_for_each_missing_permission(
     shared_lab: KindExecutor, users: Users, tmp_path: Path, ovn_record
 ) -> None:
+    # The roles ovnswap-logs and ovnswap-ports are optional.
     permissions = tuple(
-        granted for granted in shipped_permissions() if granted.resource != "pods/log"
-    )  # That permission is optional.
+        granted
+        for granted in shipped_permissions()
+        if granted.resource != "pods/log" and granted.group not in ("kubeovn.io", "kubevirt.io")
+    )
     assert len(permissions) > 15
     before = objects(shared_lab)
     node = shared_lab.view().labelled()[-1].name
