@@ -23,7 +23,8 @@ def intercept(monkeypatch: pytest.MonkeyPatch, on_canary: Callable[[str, Any], A
     request, writes = LabApi.request, []
 
     def send(api: LabApi, group: str, method: str, *arguments: Any, **options: Any) -> Any:
-        if not method.startswith(("read", "list", "get")):
+        # An access review only asks for a permission, and stores nothing.
+        if not method.startswith(("read", "list", "get", "create_self_subject_access_review")):
             writes.append((method, arguments))
         response = request(api, group, method, *arguments, **options)
         return on_canary(method, response) if "ovnswap-canary" in str(arguments) else response

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import shutil
 import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -19,6 +18,7 @@ from harness.executors.kube import api, executor, kubeconfig
 from harness.operations._local_commands import allow_commands
 from harness.procedures import steps
 from tests.support import api_server, team_procedures
+from tests.support.lab.real_kubernetes import INSTALL_DIR
 from tests.support.views import C, D
 
 RUN_SERVER, OTHER_SERVER = "http://127.0.0.1:1", "http://127.0.0.1:2"
@@ -116,10 +116,12 @@ def connect_with(server, user):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("source", ["token file", "plugin", "oidc", "pod"])
-@pytest.mark.parametrize("command", ["kubectl get --raw /api/v1/secrets", "helm list"])
+@pytest.mark.needs_api_server  # ci/kubernetes.sh also downloads these clients.
+@pytest.mark.parametrize("command", ["bin/kubectl get --raw /api/v1/secrets", "clients/newest/bin/helm list"])
 def test_program_reaches_run_cluster_with_its_credentials(server, monkeypatch, command, source):
-    if shutil.which(command.split()[0]) is None:
-        pytest.skip(f"{command.split()[0]} is not installed")
+    program, *arguments = command.split()
+    if not (INSTALL_DIR / program).exists():
+        pytest.skip(f"{program} is not installed: run ci/kubernetes.sh")
     monkeypatch.setenv("HELM_KUBECONTEXT", "staging")
     monkeypatch.setenv("HELM_KUBEAPISERVER", OTHER_SERVER)
     monkeypatch.setenv("HELM_KUBETOKEN", "staging-token")
@@ -140,7 +142,7 @@ def test_program_reaches_run_cluster_with_its_credentials(server, monkeypatch, c
     else:
         connection = connect_with(server, {"tokenFile": "token"})
 
-    output = run_in_cluster(connection, *command.split())
+    output = run_in_cluster(connection, str(INSTALL_DIR / program), *arguments)
 
     assert {credential for path, credential in server.requests if "/secrets" in path} == {f"Bearer {token}"}, output
 

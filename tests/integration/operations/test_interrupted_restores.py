@@ -197,7 +197,8 @@ def test_resume_refuses_other_backup_and_abort_closes_unstarted_restore(cluster)
     run(cluster, "abort")
     assert read_records(cluster)[-1]["state"] == "aborted"
     assert not cluster.workload.is_restored()
-    run(cluster, "verify")
+    verdict = " ".join(run(cluster, "verify", code=ExitCode.FAILED).split())
+    assert "1 problem found NO PORTS" in verdict, "only the port that the backup would have restored is missing"
     run(cluster, "check", "stop", B, "--quick")
 
 

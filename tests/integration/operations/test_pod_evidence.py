@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster import CENTRAL, ClusterView
+from harness.executor import Reply
 from harness.operations._evidence import add_evidence
 from harness.procedures.diagnosis import findings
 from tests.support.certificates import BUNDLES, install_certificates
@@ -41,6 +42,7 @@ def read_evidence(
     monkeypatch.setattr(pod_exec, "ExecJob", start)
     installation = SimpleNamespace(namespace=view.namespace, container=CENTRAL)
     executor = SimpleNamespace(api=None, installation=installation, start_time=1.7e9)
+    executor.query_ports = lambda *_: Reply(0, '[{"rows":[{}]}]')  # nb is not empty.
     return [check.id for check in findings(add_evidence(executor, view))], calls
 
 

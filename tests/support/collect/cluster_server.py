@@ -50,5 +50,7 @@ def _exec_output(lab: LabExecutor, node: str, command: list[str]) -> str:
         return "".join(f"{heading}\n" for heading in re.findall(r"echo '(== \S+)'", command[2]))
     if "check-cluster" in command[2]:
         return ""
+    if command[3:4] == ["ports"]:  # nb has a switch with ports.
+        return '[{"rows":[{}]}]'
     assert "ls -1A" in command[2], command
     return "\n".join(lab.files(node).names or ())

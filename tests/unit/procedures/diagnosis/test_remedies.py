@@ -39,6 +39,8 @@ def test_every_suggested_plan_passes_preflight_checks(situation: Callable[[], Si
     for check in diagnose(view, files):
         if check.id in ("second-cluster", "kicked-server", "pending-addition", "starts-anew", "FILES", "tls-switched"):
             continue
+        if check.id == "empty-nb":  # The operator chooses the node or the backup. test_served_cluster.py tests both.
+            continue
         for request in parse_suggested_plans(check):
             refusals = build_plan(request, view, files.get).refusals
             assert not refusals, f"{check.id}: {request.quoted_arguments}: {refusals[0].id}: {refusals[0].seen}"
