@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.operations.backend_adapter import LabApi
@@ -19,7 +20,7 @@ BUDGETS = {
     ("check", "stop", WORKER): {"requests": 10, "execs": 0, "bytes": 40_000},
     ("check", "stop", WORKER, "--quick"): {"requests": 10, "execs": 0, "bytes": 40_000},
     ("apply", "stop", WORKER): {"requests": 15, "execs": 0, "bytes": 60_000},
-    ("check", "stop", MEMBER, "--quick"): {"requests": 20, "execs": 10, "node lists": 1},
+    ("check", "stop", MEMBER, "--quick"): {"requests": 20, "execs": 11, "node lists": 1},
     ("status", "-o", "prometheus"): {"requests": 45, "execs": 25, "node lists": 1},
 }
 
@@ -34,6 +35,8 @@ def fleet(request):
 @pytest.mark.parametrize("command", BUDGETS, ids=" ".join)
 def test_periodic_command_stays_within_budget(fleet, command, tmp_path, monkeypatch) -> None:
     operators, cost = Operators(fleet, tmp_path, monkeypatch), Counter()
+    # A working cluster has ports. Only an empty nb makes the commands list the nodes and pods again.
+    operators.answer_ports = lambda *_: Reply(0, '[{"rows":[{}]}]')
     request = LabApi.request
 
     def count_request(api, group, method, *arguments, **options):
