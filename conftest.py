@@ -20,7 +20,7 @@ from hypothesis import HealthCheck, settings
 import harness.pytest_plugin
 from harness.cluster.spec import ClusterSpec
 
-pytest_plugins = ("ci.tiers", "ci.sampling", "ci.time_budget")
+pytest_plugins = ("ci.tiers", "ci.sampling", "ci.time_budget", "ci.searches.plugin")
 gc.set_threshold(100_000)  # With Python's default of 700, garbage collection takes a third of the test collection time.
 
 RUNS_ALL_CASES = os.environ.get("OVN_SAMPLE") == "all"

@@ -1,4 +1,7 @@
-"""Summarize the pytest reports in a directory: tests per backend and sample size. Run as ``python -m ci.summary``."""
+"""Summarize the pytest reports in a directory: tests per backend, sample size and the failures of the searches.
+
+Run it as ``python -m ci.summary DIRECTORY``.
+"""
 
 import json
 import sys
@@ -6,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from ci.sampling import FILE, Counts, describe
+from ci.searches import summary as searches
 from harness.report.pytest_summary import BackendCount, merge_counts, summary_line
 
 
-def read(reports: Path, name: str) -> list[dict[str, Any]]:
+def read(reports: Path, name: str) -> list[Any]:
     return [json.loads(path.read_text(encoding="utf-8")) for path in sorted(reports.glob(f"*/{name}"))]
 
 
@@ -24,6 +28,9 @@ def sum_counts(runs: list[Counts]) -> dict[str, tuple[int, int]]:
 
 
 def main(reports: Path) -> None:
+    totals = [searches.Total(**total) for run in read(reports, searches.FILE) for total in run]
+    for line in searches.describe(totals):
+        print(line)
     runs = read(reports, "ran-on.json")
     print(summary_line(merge_counts({name: BackendCount(**count) for name, count in run.items()} for run in runs)))
     sampled = describe(sum_counts(read(reports, FILE)))

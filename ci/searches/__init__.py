@@ -1,0 +1,13 @@
+"""Run each random search on stored states, to find regressions, and on new states, to explore.
+
+A search is a test that has the marker ``search`` and uses the fixture of that name. Each case runs one state::
+
+    @pytest.mark.search("stop", sample=100, new=2000, at_least={"allowed": 0.15})
+    def test_check_stop(search):
+        result = compare(search.rng)                   # The choices of search.rng become part of the state.
+        assert not result.has_lost_rows                # An assertion or an exception always fails the case.
+        search.expect(result.has_finished, "stuck")    # This fails a stored state, and is only listed for a new one.
+        search.count(allowed=result.is_allowed)
+
+``tests/README.md`` explains how to replay and store states.
+"""
