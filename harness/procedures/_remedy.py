@@ -57,6 +57,7 @@ class Remedy:
     ``WAIT`` if it is to check again later.
     ``needs_access`` means that the fix ends with a command that needs access to the cluster, and has no alternative.
     ``starts_pod`` means that the commands bring back the pod of a member that is not running.
+    ``asks_for_files`` means that the commands only read database files, on which the fix depends.
     """
 
     text: str
@@ -64,6 +65,7 @@ class Remedy:
     kind: Advice | None = None
     needs_access: bool = False
     starts_pod: bool = False
+    asks_for_files: bool = False
 
     @classmethod
     def from_check(cls, check: Check) -> Remedy:

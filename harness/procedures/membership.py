@@ -418,8 +418,11 @@ def _build_restore_commands(view: ClusterView, node: Node) -> tuple[str, ...]:
     Return no commands if the node is not Ready. Also return none for a node that was kicked, because its servers could
     not rejoin.
     """
-    is_restorable = node.ready and not _is_alive(view, node) and lookup.is_member(view, node)
-    return node_lists.reconcile_commands(view, (node.address,)) if is_restorable else ()
+    if not node.ready or _is_alive(view, node) or not lookup.is_member(view, node):
+        return ()
+    # The node's files were not read, so the commands must keep quorum even if the member does not return.
+    commands, stall = node_lists.advise_reconciliation(view, (node.address,), lost=frozenset({node.address}))
+    return () if stall else commands
 
 
 def _describe_non_member(view: ClusterView, node: Node) -> str:

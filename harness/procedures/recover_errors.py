@@ -41,6 +41,15 @@ def format_node_script(view: ClusterView, nodes: Iterable[str]) -> str:
     return f"for n in {' '.join(map(word, nodes))}; do {script}; done"
 
 
+def format_file_collection(view: ClusterView, nodes: Iterable[str]) -> tuple[str, ...]:
+    """Return the commands that run ``status`` on a new cluster file, which includes the files on ``nodes``."""
+    return (
+        "ovnswap collect | sh >cluster.txt",
+        f"{format_node_script(view, nodes)} >>cluster.txt",
+        "ovnswap status cluster.txt",
+    )
+
+
 def request_node_files(view: ClusterView, nodes: Iterable[str], command_line: str) -> str:
     """Return the advice to run ``node-files.sh`` on ``nodes`` and add its output to the input.
 

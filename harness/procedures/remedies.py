@@ -18,6 +18,7 @@ from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
 from harness.procedures._bootstrap_advice import compact_before_start
 from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy, describe_impasse
+from harness.procedures._returning_members import ask_for_files, find_doubtful_hosts, pause_before_start
 from harness.procedures.advice_tags import (
     Advice,
     InlineCommand,
@@ -209,7 +210,10 @@ class RemedyFinder:
         if not needs_remedy(check):
             return check
         remedy = self._suggest_fix(check)
-        if remedy.starts_pod or remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE):
+        starts_nodes = remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
+        if starts_nodes:
+            remedy = pause_before_start(self._original_view, remedy)
+        if starts_nodes or remedy.starts_pod:
             remedy = compact_before_start(self._original_view, remedy)
         return explain_failure(self._original_view, check, remedy.apply_to(check))
 
@@ -233,8 +237,7 @@ class RemedyFinder:
     def _adapt_to_unfinished_run(self, check: Check, remedy: Remedy) -> Remedy:
         """Return a better fix than ``remedy`` if protecting the unfinished run's changes left no useful one."""
         if not remedy.text:  # Revert the run's changes only if no other remedy exists.
-            commands, stall = node_lists.advise_reconciliation(self._view, ())
-            return Remedy(RECONCILE_ADVICE + stall if commands else "", commands)
+            return self._advise_reconciliation((), begun=False) or Remedy("")
         if remedy.kind is not Advice.ONLY_START_NODES:
             return remedy
         # Use the fix that ignores the unfinished run, unless it has commands, which would undo that run. Those
@@ -317,19 +320,37 @@ class RemedyFinder:
         nodes = self._find_nodes(check)
         if check.hosts and nodes and not any(node.ready for node in nodes):
             return None  # No configuration change can start the pods of nodes that are down.
-        commands, stall = node_lists.advise_reconciliation(self._view, check.hosts, begun=self._has_unfinished_run)
-        if not commands:
+        reconciliation = self._advise_reconciliation(check.hosts, begun=self._has_unfinished_run)
+        if reconciliation is None:
             return None
         if remedy := self._compare_files_before_unlabeling():
             return remedy
-        if any("NODE_IPS" in line for line in commands):
+        if reconciliation.asks_for_files or any("NODE_IPS" in line for line in reconciliation.commands):
+            # This plan reads the files itself.
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
-        advice = f"{RECONCILE_ADVICE}{stall}{self._suggest_completion(check)}"
+        if reconciliation.asks_for_files:
+            return reconciliation
+        advice = f"{reconciliation.text}{self._suggest_completion(check)}{self._warn_about_former_member()}"
         members = health.all_member_hosts(self._view).intersection(check.hosts)
         starts_pod = any(health.is_down(self._view, host) for host in members)
-        return Remedy(advice + self._warn_about_former_member(), commands, starts_pod=starts_pod)
+        return Remedy(advice, reconciliation.commands, starts_pod=starts_pod)
+
+    def _advise_reconciliation(self, hosts: tuple[str, ...], *, begun: bool) -> Remedy | None:
+        """Return the commands that reconcile ``hosts`` even if every unread file is lost, or ask for those files."""
+        view = self._view
+        doubtful = find_doubtful_hosts(view, self._read_files)
+        commands, stall = node_lists.advise_reconciliation(view, hosts, begun=begun, lost=doubtful.lost)
+        if not commands:
+            return None
+        if doubtful.unread:
+            possibly_lost = doubtful.lost | doubtful.unread
+            commands, worst_stall = node_lists.advise_reconciliation(view, hosts, begun=begun, lost=possibly_lost)
+            if not commands or worst_stall not in ("", stall):
+                return ask_for_files(view, doubtful.unread)
+            stall = worst_stall
+        return Remedy(RECONCILE_ADVICE + stall, commands)
 
     def _warn_about_former_member(self) -> str:
         """Return a sentence about a former member whose directory is unread and that only the clients list, or "".

@@ -44,6 +44,7 @@ def decide_restart(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> Restart 
     view = facts.view
     node = lookup.find_node(view, losses[0].best.node)
     kicked = _find_kicked_servers(view, losses, facts.copies)
+    kicked += _find_second_clusters(facts, losses, {node.name for _, node in kicked})
     hosts = _order_hosts(view, node, losses, kicked)
     needs_restart = _is_member_excluded(view, hosts) or _are_restarts_out_of_phase(view, losses)
     if is_stopped(view) or kicked or (len(losses) == len(DATABASES) and needs_restart):
@@ -87,6 +88,16 @@ def _find_kicked_servers(
         (copy.database, node)
         for copy, node in holders
         if node.address in needed and (copy.server_id, node.address) not in members[copy.database]
+    ]
+
+
+def _find_second_clusters(facts: RecoveryFacts, losses: list[DatabaseLoss], nodes: set[str]) -> list[ServerFile]:
+    """Return the files of other clusters on the rejoining ``nodes``. The restart would otherwise serve them again."""
+    return [
+        (loss.database, lookup.find_node(facts.view, copy.node))
+        for loss in losses
+        for copy in facts.find_copies_in_use(loss.database)
+        if copy.node in nodes and copy.cluster_id != loss.best.cluster_id
     ]
 
 

@@ -74,7 +74,7 @@ class Restart:
     Attributes:
         node: The node with the best copy.
         hosts: The new value of NODE_IPS.
-        kicked: The files of kicked servers, which are set aside so that the servers rejoin.
+        kicked: The files of kicked servers and of second clusters, which are set aside so that the servers rejoin.
     """
 
     selections: tuple[CopySelection, ...]

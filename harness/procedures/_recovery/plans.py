@@ -72,7 +72,7 @@ def _plan_restart(view: ClusterView, restart: Restart) -> Plan:
             f"the membership still includes {names}. Afterwards, run ovnswap status for replacement instructions"
         )
     order = "enough members still have their data, so they only need to be started"
-    order += "".join(f"; {node.name} was kicked from {database} and rejoins it" for database, node in restart.kicked)
+    order += "".join(f"; {node.name} rejoins {database} without its old file" for database, node in restart.kicked)
     checks = [Check("MAJORITY", OK, describe_quorum(loss)) for loss in restart.losses]
     plan = create_plan(restart.node, _build_restart_steps(view, restart, missing), order, notes, checks)
     return add_controller_restart(view, plan)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, health
 from harness.cluster.database_copy import describe_copies, is_foreign, is_serving, keep_leader_options, rank_copies
 from harness.errors import BadInput
 from harness.procedures._recovery.facts import CopiesAhead
@@ -55,10 +55,12 @@ def ask_for_authoritative_copy(view: ClusterView, copies_ahead: CopiesAhead) -> 
         f"keep the running cluster and set the other copy aside: {keep}",
         "; or ".join(f"rebuild from the data on {node}: --copy {node}" for node in best.values()),
     )
+    # The larger cluster comes first, because nodes that have lost their disks form a smaller one than the original.
+    is_largest = all(len(copy.members) < len(health.members(view, database)) for copy in copies)
     return copy_choice_error(
         f"{' and '.join(map(str, copies_ahead))}: {names} may have data that is missing from the cluster of {leader}",
         reason=f"{describe_copies(copies)}; writes since {leader} became the leader exist only in its cluster",
-        remediation="; or ".join(options if is_serving(view) else reversed(options)),
+        remediation="; or ".join(options if is_largest or is_serving(view) else reversed(options)),
     )
 
 

@@ -9,29 +9,54 @@ from harness.cluster._rollout_state import RolloutState
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Standing
 from harness.procedures.plan import StepForecast, forecast_steps
-from harness.procedures.steps import Label, ResumeRollout, RolloutStatus, Scale, SetEnv, Step, StopCentral
+from harness.procedures.steps import DeletePod, Label, ResumeRollout, RolloutStatus, Scale, SetEnv, Step, StopCentral
 from harness.procedures.steps._rollout_forecast import update_rollout
 from harness.util.phrases import join_names
 
 
-def passes_forecast(view: ClusterView, steps: Sequence[Step]) -> bool:
+def passes_forecast(view: ClusterView, steps: Sequence[Step], lost: frozenset[str]) -> bool:
     """Return whether ``steps`` keep quorum, or interrupt it only where that is unavoidable.
 
     A database with fewer than three members stalls during every restart. And if one database has lost quorum, the
     liveness probes keep stopping the other one, so a restart is acceptable if it lets a missing member start.
+
+    The members on the ``lost`` hosts do not return, although their pods may become Ready.
     """
     excluded = _find_excluded_members(view)
     for database in DATABASES:
         standing = _count_running(view, database)
         if standing.margin < 0 and any(host in standing.members or not standing.members for host in excluded):
             return True
-    return all(len(health.members(view, database)) < 3 for database in _find_stalled_databases(view, steps))
+    return _are_all_small(view, _find_stalled_databases(view, steps, lost))
 
 
-def describe_stall(view: ClusterView, steps: Sequence[Step]) -> str:
-    """Return the warning to append to advice whose ``steps`` interrupt a quorum, or ""."""
-    stalled = _find_stalled_databases(view, steps)
-    return f" (writes stop in {join_names(map(str, stalled))} while the pods restart)" if stalled else ""
+def pending_rollout_needs(view: ClusterView, hosts: frozenset[str]) -> bool:
+    """Check whether a rollout that waits for the pods on ``hosts`` would cost quorum if their files were lost."""
+    central = view.workload(CENTRAL)
+    if central is None or central.paused:
+        return False
+    continuation = [ResumeRollout(CENTRAL)]
+    unavoidable = _find_stalled_databases(view, continuation, lost=frozenset())
+    stalled = _find_stalled_databases(view, continuation, lost=hosts)
+    return not _are_all_small(view, [database for database in stalled if database not in unavoidable])
+
+
+def _are_all_small(view: ClusterView, databases: Sequence[Database]) -> bool:
+    return all(len(health.members(view, database)) < 3 for database in databases)
+
+
+def describe_stall(view: ClusterView, steps: Sequence[Step], lost: frozenset[str] | None = None) -> str:
+    """Return the warning to append to advice whose ``steps`` interrupt a quorum, or "".
+
+    ``lost`` has the hosts whose members do not return. It is None if no files were read, so that any may be lost.
+    """
+    if stalled := _find_stalled_databases(view, steps, lost or frozenset()):
+        return f" (writes stop in {join_names(map(str, stalled))} while the pods restart)"
+    unread = frozenset(_find_excluded_members(view)) if lost is None else frozenset()
+    if unread and (at_risk := _find_stalled_databases(view, steps, unread)):
+        nodes = " or ".join(map(view.name_at, sorted(unread)))
+        return f" (the restarts cost the quorum of {join_names(map(str, at_risk))} if {nodes} has lost its files)"
+    return ""
 
 
 def _count_running(view: ClusterView, database: Database) -> Standing:
@@ -39,7 +64,7 @@ def _count_running(view: ClusterView, database: Database) -> Standing:
     return Standing(health.member_hosts(view, database), health.running_hosts(view, database))
 
 
-def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Database]:
+def _find_stalled_databases(view: ClusterView, steps: Sequence[Step], lost: frozenset[str]) -> list[Database]:
     """Return the databases that have enough running members for quorum, and may lose it during ``steps``."""
     current = Forecast(
         _count_running(view, Database.NB), _count_running(view, Database.SB), RolloutState.from_view(view)
@@ -50,8 +75,8 @@ def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Da
     rollout = current.rollout
     if ResumeRollout(CENTRAL) in steps:
         current = update_rollout(current, CENTRAL, paused=False)
-    # Unlike a plan, advice can meet outdated pods. A label, a replica or a resume may let their rollout continue.
-    can_continue = any(isinstance(step, Label | Scale | ResumeRollout) for step in steps)
+    # Unlike a plan, advice can meet outdated pods. Any new pod or a resume may let their rollout continue.
+    can_continue = any(isinstance(step, Label | Scale | DeletePod | ResumeRollout) for step in steps)
     outdated = rollout.outdated if rollout is not None and can_continue else frozenset()
     steps = [step for step in steps if not isinstance(step, ResumeRollout)]
     replaces_all = any(map(starts_rollout, steps))
@@ -59,7 +84,8 @@ def _find_stalled_databases(view: ClusterView, steps: Sequence[Step]) -> list[Da
     without_unready = _stop_unready_pods(view, current, health.all_member_hosts(view) if replaces_all else outdated)
     restored = current
     for host in _find_awaited_members(view, steps) if replaces_all or can_continue else ():
-        restored = restored.with_host_up(host)
+        if host not in lost:
+            restored = restored.with_host_up(host)
     rows = forecast_steps([*steps, RolloutStatus("Deployment", CENTRAL)] if outdated else steps, restored)
     return [database for database in DATABASES if _loses_quorum(database, current, without_unready, rows)]
 

@@ -255,17 +255,21 @@ def reconcile_commands(view: ClusterView, about: Iterable[str], *, begun: bool =
 
 
 def advise_reconciliation(
-    view: ClusterView, about: Iterable[str], *, begun: bool = False
+    view: ClusterView, about: Iterable[str], *, begun: bool = False, lost: frozenset[str] = frozenset()
 ) -> tuple[tuple[str, ...], str]:
-    """Return the :func:`reconcile_commands`, and the warning about the write stall that they cause, if any."""
-    steps = _select_safe_steps(view, begun=begun)
+    """Return the :func:`reconcile_commands`, and the warning about the write stall that they cause, if any.
+
+    The forecast assumes that the members on the ``lost`` hosts do not return.
+    """
+    steps = _select_safe_steps(view, begun=begun, lost=lost)
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in steps):
         return (), ""
     selected = [step for step, _ in steps]
-    return tuple(line for step in selected for line in format_commands(view, step)), describe_stall(view, selected)
+    commands = tuple(line for step in selected for line in format_commands(view, step))
+    return commands, describe_stall(view, selected, lost)
 
 
-def _select_safe_steps(view: ClusterView, *, begun: bool) -> list[tuple[Step, frozenset[str]]]:
+def _select_safe_steps(view: ClusterView, *, begun: bool, lost: frozenset[str]) -> list[tuple[Step, frozenset[str]]]:
     """Return the :func:`reconcile_steps` that may run in the cluster's current state."""
     steps = list(reconcile_steps(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in steps):
@@ -275,7 +279,7 @@ def _select_safe_steps(view: ClusterView, *, begun: bool) -> list[tuple[Step, fr
         # Updating a client does not end an outage, and its restarted pods could not connect.
         steps = [(step, hosts) for step, hosts in steps if not isinstance(step, SetEnv) or starts_rollout(step)]
     # Kubernetes counts a Ready pod without a member as available, and might delete a member that quorum needs.
-    if _has_ready_pod_without_member(view) or not passes_forecast(view, [step for step, _ in steps]):
+    if _has_ready_pod_without_member(view) or not passes_forecast(view, [step for step, _ in steps], lost):
         # Only members get a pod, because a new node's pod could not start without the other steps.
         members = health.all_member_hosts(view) or frozenset(view.node_ips)
         steps = [(step, hosts) for step, hosts in steps if _only_adds_pods(view, step) and hosts & members]

@@ -5,46 +5,30 @@ The cluster must become healthy without losing rows or healthy members.
 
 from __future__ import annotations
 
-import os
 import tomllib
 
 import pytest
 
+from harness.cluster.faults import FaultKind
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
-from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 from tests.support.paths import ROOT
-from tests.support.truth.advice import ALL_FAULTS, run_state
-from tests.support.truth.advice_follower import AdviceFollower
+from tests.support.truth.advice import ALL_FAULTS, random_state, run_state
+from tests.support.truth.advice_damage import excuse_damage
+from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
+from tests.support.truth.advice_search import run_search_case
 from tests.support.truth.console import run_command
+from tests.support.truth.environment import Stuck
+from tests.support.truth.faults import inject
 from tests.support.truth.quorum_watch import STABLE_SECONDS
-from tests.support.truth.seeds import shift_by_seed
 
-DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 12, 2_000, 100
 FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
-def seed_ranges() -> list[range]:
-    if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(1, DEFAULT_SEEDS + 1)]
-    return [range(first, first + SEEDS_PER_CASE) for first in range(1, NIGHTLY_SEEDS, SEEDS_PER_CASE)]
-
-
-@pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_advice_causes_no_damage_or_loops_in_random_states(numbers: range, pytestconfig: pytest.Config) -> None:
-    numbers = shift_by_seed(numbers, pytestconfig)
-    outcomes = [run_state(number, use_pasted_input=number % 4 == 0) for number in numbers]
-    failed = [run for run in outcomes if run.find_inexcusable() or find_unlisted("advice", run.list_signatures())]
-    assert not failed, "\n".join(outcome.summary() for outcome in failed)
-    assert any(outcome.kind == "healthy" and outcome.rounds for outcome in outcomes)
-
-
-@pytest.mark.parametrize("failure", stored_cases("advice"))
-def test_following_advice_fixes_state_of_known_failure(failure: KnownFailure) -> None:
-    stored = failure.state
-    outcome = run_state(stored["seed"], stored["faults"], use_pasted_input=stored.get("pasted", False))
-    assert not outcome.find_inexcusable()
-    failure.raise_if_reproduced(outcome.list_signatures())
+@pytest.mark.search("advice", sample=40, new=2_000, at_least={"fixed": 0.75})
+def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
+    outcome = run_search_case(search, random_state)
+    search.count(fixed=outcome.kind == "healthy" and outcome.rounds > 0, no_copy=outcome.kind == "no-copy")
 
 
 @pytest.mark.parametrize("name", FIXED_STATES)
@@ -112,99 +96,64 @@ def test_recovery_does_not_exempt_later_quorum_loss(monkeypatch: pytest.MonkeyPa
     assert outcome.list_signatures()
 
 
+def wipe_members(environment) -> None:
+    members = environment.members()
+    inject(environment, FaultKind.WIPE, *members)
+    inject(environment, FaultKind.NODE_DOWN, *members)
+
+
+def test_rows_count_as_lost_even_if_no_leader_remains(monkeypatch: pytest.MonkeyPatch) -> None:
+    def wipe_and_give_up(operator: AdviceFollower) -> None:
+        wipe_members(operator.environment)
+        raise Stuck("no-copy", "every copy is lost")
+
+    monkeypatch.setattr(AdviceFollower, "run", wipe_and_give_up)
+    outcome = run_state(1, "3+1@v1.13.15 cordoned:1=30")
+    assert len(outcome.lost_rows) == 2
+    assert set(outcome.lost_rows) <= set(outcome.find_inexcusable())
+
+
+def test_control_run_excuses_rows_that_are_lost_without_operator(monkeypatch: pytest.MonkeyPatch) -> None:
+    def wipe_later(environment, _node, _rng) -> str:
+        due = environment.lab.now() + 40.0
+        pending = [wipe_members]
+        environment.lab.watches.append(lambda: pending and environment.lab.now() > due and pending.pop()(environment))
+        return "every disk will be wiped"
+
+    monkeypatch.setitem(ALL_FAULTS, "wiped-later", wipe_later)
+    monkeypatch.setattr(AdviceFollower, "run", lambda operator: operator.environment.lab.sleep(60.0))
+    outcome = run_state(1, "3+1@v1.13.15 wiped-later:1=30")
+    assert outcome.damage == []
+    assert len(set(outcome.control_damage) & set(outcome.lost_rows)) == 2
+
+
+@pytest.mark.parametrize(
+    ("lost_in_control", "is_excused"), [("a b c", True), ("a b", True), ("a", False), ("c d", False)]
+)
+def test_control_run_excuses_only_same_rows(lost_in_control: str, is_excused: bool) -> None:
+    def lose(rows: str) -> RunOutcome:
+        damage = f"nb: {len(rows.split())} rows are lost"
+        return RunOutcome(1, "", damage=[damage], lost_rows={damage: frozenset(("nb", row) for row in rows.split())})
+
+    outcome = lose("a b")
+    excuse_damage(outcome, control=lose(lost_in_control))
+    assert (not outcome.damage) is is_excused
+
+
+@pytest.mark.parametrize("state", ["three+1 off:1", "3+1 unknown:1", "3+1 off:1=7"])
+def test_state_that_does_not_load_cannot_pass(state: str) -> None:
+    with pytest.raises((KeyError, ValueError)):
+        run_state(1, state)
+
+
+def test_internal_error_of_command_is_crash(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.report.status.diagnose", lambda *_, **__: 1 / 0)
+    assert run_state(1, "3+1@v1.13.15 lost:3=90").find_inexcusable() == ["crash"]
+
+
 def test_false_safe_verdict_is_inexcusable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.report.status.diagnose", lambda *_, **__: ())
     assert run_state(1, "3+1@v1.13.15 lost:3=90").find_inexcusable() == ["false-safe"]
-
-
-@pytest.mark.sampled("advice", 4)
-@pytest.mark.parametrize(
-    ("state", "seed"),
-    [
-        ("3+1@v1.16.4 wiped:1", 1),
-        ("3+1 node-ips:2", 1),
-        ("3+1 replicas:1", 2),
-        ("3+1 off:1 off:2 off:3", 1),
-        ("3+1 readdressed:1 readdressed:2 readdressed:3", 1),
-        ("1+1 readdressed:1", 1),
-        ("2+1 readdressed:1", 1),
-        ("2+1 half-kicked:1", 1),
-        ("1+1 half-page:1", 1),
-        ("3+1@v1.14.25 wiped:1", 1),
-        ("2+1 half-run:1 scaled:1", 2),
-        ("2+1 node-ips:1", 1),
-        ("3+1 readdressed:2 lost:2", 1),
-        ("2+1 half-page:1", 1),
-        ("3+0 half-kicked:1 unlabelled:1 off:1", 1),
-        ("3+1 scaled:1", 1),
-        ("5+1@v1.16.4 damaged:5 lost:2 wiped:5", 1),
-        ("5+1 half-kicked:3 damaged:4", 1),
-        ("2+1 unlabelled:2 readdressed:2", 1),
-        ("3+2@v1.16.4 wiped:1 off:3", 1),
-        ("3+1@v1.14.25 lost:3 wiped:1", 5231),
-        ("4+1 scaled:3 off:3", 5246),
-        ("5+2 lost:4 lost:5", 1),
-        ("3+1 lost:3 damaged:2", 23014),
-        ("5+0 lost:1 half-page:2", 11056),
-        ("5+1@v1.16.4 lost:1 readdressed:2", 1),
-        ("5+0@v1.14.25 half-run:5 unlabelled:1", 43013),
-    ],
-)
-def test_following_advice_fixes_cluster_states_that_once_failed(state: str, seed: int) -> None:
-    outcome = run_state(seed, state)
-    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
-
-
-@pytest.mark.sampled("advice, drawn", 3)
-@pytest.mark.parametrize(
-    ("number", "pastes"),
-    [
-        *((number, False) for number in (137, 151, 169, 189, 218, 22011, 41048, 41063, 41066, 42072, 42080, 43006)),
-        *(
-            (number, False)
-            for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085, 51259)
-        ),
-        *((number, False) for number in (273, 673, 1187, 65105)),
-        *(
-            (number, True)
-            for number in (
-                52,
-                72,
-                164,
-                180,
-                264,
-                692,
-                1064,
-                1424,
-                1456,
-                1532,
-                1552,
-                44035,
-                44036,
-                44105,
-                51019,
-                51136,
-                62028,
-                62035,
-                62126,
-                62217,
-                73203,
-                73228,
-            )
-        ),
-    ],
-)
-def test_following_advice_fixes_cluster_for_seeds_that_once_failed(number: int, pastes: bool) -> None:
-    outcome = run_state(number, use_pasted_input=pastes)
-    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
-
-
-@pytest.mark.slow
-@pytest.mark.sampled("advice, outages", 3)
-@pytest.mark.parametrize("number", [63011, 63034, 63060, 63095, 63162, 64052, 64132, 64165, 64170, 65096])
-def test_advice_from_pasted_output_fixes_outage_that_once_looped(number: int) -> None:
-    outcome = run_state(number, use_pasted_input=True, outage=number % 4 == 0)
-    assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
 
 
 def test_advice_asks_for_missing_status_before_it_shrinks_node_ips() -> None:

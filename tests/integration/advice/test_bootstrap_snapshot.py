@@ -17,11 +17,11 @@ SEEDS = (11, 12, 13, 14)
 
 
 def find_damage(state: str, *, is_pasted: bool) -> list[str]:
-    """Return the damage on several schedules. A control run also starts the node, so its damage counts too."""
+    """Return the damage on several schedules."""
     outcomes = [run_state(seed, state, use_pasted_input=is_pasted) for seed in SEEDS]
     assert [outcome.kind for outcome in outcomes] == ["healthy"] * len(SEEDS)
     assert all(outcome.rounds for outcome in outcomes), "the member should have been down until the operator acted"
-    return [item for outcome in outcomes for item in (*outcome.damage, *outcome.control_damage)]
+    return [item for outcome in outcomes for item in outcome.damage]
 
 
 @pytest.mark.sampled("returning first members", 3)

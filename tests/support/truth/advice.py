@@ -18,11 +18,11 @@ as ``FAULT:NODE=CHOICES``, with its random choices and the seconds until the nex
     unknown-command   The advice contains a command that the simulated shell does not support.
     no-copy           ``status`` reports that every copy of a database is lost.
     crash             An unexpected exception was raised.
-    unsupported       The simulator cannot model this state.
 
-A loss of quorum is damage, unless ovnswap announced it for the action that was running, or it also occurs without any
-change by the operator.
-The exit code is 1 if there is damage, or an outcome other than healthy, no-copy and unsupported.
+Lost rows, a removed healthy member and a loss of quorum are damage. A loss of quorum does not count if ovnswap
+announced it for the action that was running. Damage is excused only if it also occurs in a control run, in which the
+operator does nothing.
+The exit code is 1 if there is damage, or an outcome other than healthy and no-copy.
 """
 
 from __future__ import annotations
@@ -30,29 +30,25 @@ from __future__ import annotations
 import argparse
 import logging
 import random
-import re
 import sys
 import tempfile
 import traceback
 from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from harness.cluster import DATABASES, Versions
-from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
-from harness.executors.sim import database_files
+from tests.support.truth.advice_damage import DamageCheck, excuse_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Stuck
 from tests.support.truth.fault_choices import FaultChoices
-from tests.support.truth.faults import FAULT_INJECTORS, inject
+from tests.support.truth.faults import FAULT_INJECTORS
 from tests.support.truth.outages import OUTAGES
-from tests.support.truth.quorum_watch import QuorumWatch
 from tests.support.truth.upgrades import UPGRADES, with_upgrade
 from tests.support.truth.wrong_values import WRONG_VALUES
 
@@ -79,26 +75,41 @@ def random_state(number: int, *, outage: bool = False) -> tuple[str, random.Rand
 
 
 def run_state(
-    number: int, state: str = "", *, use_pasted_input: bool = False, outage: bool = False, upgrade: bool = False
+    number: int,
+    state: str = "",
+    *,
+    use_pasted_input: bool = False,
+    outage: bool = False,
+    upgrade: bool = False,
+    rng: random.Random | None = None,
 ) -> RunOutcome:
     """Follow the advice for ``state``, or for a random state if it is empty. ``number`` is the seed.
 
     If ``use_pasted_input`` is set, ``status`` and ``plan`` read pasted output instead of connecting to the cluster.
     If ``upgrade`` is set, the cluster has a release with a known bug, an unfinished upgrade, or both.
+    ``rng`` makes the choices that ``state`` leaves open.
     """
-    state, rng = (state, random.Random(number)) if state else random_state(number, outage=outage)
+    if not state:
+        state, rng = random_state(number, outage=outage)
+    rng = rng or random.Random(number)
     state = with_upgrade(state, rng) if upgrade else state
     with tempfile.TemporaryDirectory(prefix="advice-") as folder, pytest.MonkeyPatch.context() as patch:
-        try:
-            return _run_state(
-                number,
-                state,
-                rng,
-                lambda spec: CliEnvironment(spec, number, Path(folder), patch),
-                use_pasted_input=use_pasted_input,
-            )
-        except ValueError as error:  # The simulator rejects some cases, such as a server that has no peer to join.
-            return RunOutcome(number, state, "unsupported", str(error))
+
+        def create_environment(spec: ClusterSpec) -> CliEnvironment:
+            return CliEnvironment(spec, number, Path(folder), patch)
+
+        def follow_advice(environment: CliEnvironment, outcome: RunOutcome) -> None:
+            AdviceFollower(environment, outcome, use_pasted_input=use_pasted_input).run()
+
+        def do_nothing(environment: CliEnvironment, control: RunOutcome) -> None:
+            control.first_change_at = environment.lab.now()  # Every loss of quorum counts in a control run.
+            environment.lab.sleep(max(60.0, outcome.seconds))
+
+        outcome = _run_state(number, state, rng, create_environment, operate=follow_advice)
+        if outcome.damage:
+            control = _run_state(number, outcome.state, rng, create_environment, operate=do_nothing)
+            excuse_damage(outcome, control)
+        return outcome
 
 
 def _run_state(
@@ -107,16 +118,10 @@ def _run_state(
     rng: random.Random,
     create_environment: Callable[[ClusterSpec], CliEnvironment],
     *,
-    use_pasted_input: bool = False,
-    control_seconds: float = 0.0,
-    started: Sequence[tuple[float, str]] = (),
+    operate: Callable[[CliEnvironment, RunOutcome], None],
 ) -> RunOutcome:
-    """Inject the faults, follow the advice and evaluate the result.
-
-    A nonzero ``control_seconds`` selects a control run, which waits that many seconds and follows no advice. It only
-    powers on the machines in ``started`` at the given times.
-    """
-    outcome, rng_state = RunOutcome(number, state), rng.getstate()
+    """Inject the faults, call ``operate`` and evaluate the result."""
+    outcome = RunOutcome(number, state)
     size, *faults = state.split()
     size, _, release = size.partition("@")
     members, _, spares = size.partition("+")
@@ -131,19 +136,9 @@ def _run_state(
     before, names = client.history(), spec.node_names()
     faults = [inject_fault(environment, item, names, rng, outcome) for item in faults]
     outcome.state = " ".join([state.split(maxsplit=1)[0], *faults])
-    initial_members, watch = environment.members_by_database(), QuorumWatch(lab)
-    started_at = lab.now()
-    initial_rows = {db: rows_on_disk(environment, db) for db in DATABASES}
-    operator = AdviceFollower(environment, outcome, use_pasted_input=use_pasted_input)
+    damage_check = DamageCheck(environment, before)
     try:
-        if control_seconds:
-            operator.note_change()  # Every loss of quorum counts in a control run.
-            for at, name in started:
-                lab.sleep(at - lab.now())
-                inject(environment, FaultKind.NODE_UP, name)
-            lab.sleep(max(0.0, started_at + control_seconds - lab.now()))
-        else:
-            operator.run()
+        operate(environment, outcome)
         outcome.kind = "healthy"
     except Stuck as stuck:
         outcome.kind, outcome.cause = stuck.kind, str(stuck)
@@ -158,20 +153,14 @@ def _run_state(
     if outcome.kind == "no-copy" and all(rows_on_disk(environment, database) for database in DATABASES):
         outcome.damage.append("status advised bootstrapping empty databases, although copies of both exist")
     lab.watches.clear()
-    duration = lab.now() - started_at
+    outcome.seconds = lab.now() - damage_check.started_at
     lab.sleep(SETTLE_SECONDS if environment.problems() else 30.0)
     outcome.remaining_problems = environment.problems()
     history = client.stop()
     lab.sleep(5.0)
-    evaluate_result(environment, outcome, started_at, before, history, initial_rows, initial_members, watch)
-    if outcome.damage and not control_seconds:  # Damage that also occurs in a control run is not caused by the advice.
-        rng.setstate(rng_state)
-        control = _run_state(
-            number, state, rng, create_environment, control_seconds=max(60.0, duration), started=outcome.started
-        )
-        control_damage = {re.sub(r"\d+", "", item) for item in control.damage}
-        outcome.control_damage = [item for item in outcome.damage if re.sub(r"\d+", "", item) in control_damage]
-        outcome.damage = [item for item in outcome.damage if item not in outcome.control_damage]
+    damage_check.evaluate(outcome, history)
+    if outcome.kind == "healthy" and outcome.remaining_problems:
+        outcome.kind, outcome.cause = "false-safe", "; ".join(outcome.remaining_problems[:3])
     return outcome
 
 
@@ -191,65 +180,6 @@ def inject_fault(
         outcome.events.append(f"[{lab.now():.0f} s] FAULT {description or f'({name} does not apply)'}")
         lab.sleep(choices.choice((5.0, 30.0, 90.0, 300.0)))
     return f"{fault}={','.join(choices.recorded)}"
-
-
-def rows_on_disk(environment: CliEnvironment, database: Any) -> frozenset[str]:
-    """Return the rows that are stored on any machine that is not permanently lost."""
-    disks = [
-        machine.disks.get(database)
-        for machine in environment.lab.machines
-        if machine.name not in environment.lost_machines
-    ]
-    return frozenset(database_files.rows([disk for disk in disks if disk is not None and not disk.joining]))
-
-
-def evaluate_result(
-    environment: CliEnvironment,
-    outcome: RunOutcome,
-    started_at: float,
-    before: Any,
-    history: Any,
-    initial_rows: Any,
-    initial_members: Any,
-    watch: QuorumWatch,
-) -> None:
-    """Record lost rows, lost quorum and wrongly removed members in ``outcome``, and detect a false "safe" verdict."""
-    view, final_members = environment.lab.view(), environment.members_by_database()
-    for database in DATABASES:
-        pair = view.leader(database)
-        rows = environment.lab.rows(database, pair[0]) if pair is not None else None
-        if rows is None:
-            continue
-        early = set(before.acknowledged(database)) & initial_rows[database]
-        late = set(history.acknowledged(database, since=started_at))
-        outcome.events.append(f"{database}: the leader {pair[0]} has {len(early & rows)} of {len(early)} earlier rows")
-        if missing := early - rows - rows_on_disk(environment, database):
-            outcome.damage.append(f"{database}: {len(missing)} earlier rows are missing from every database file")
-        elif early - rows:
-            outcome.remaining_problems.append(f"the leader of {database} lacks rows that another file has")
-        other_clusters = [
-            cluster_rows
-            for (rows_database, cid), cluster_rows in environment.rows_ever_seen.items()
-            if rows_database is database and cid != pair[1].cluster_id
-        ]
-        if not other_clusters and (missing := late - rows):
-            outcome.damage.append(f"{database}: {len(missing)} rows that were acknowledged during the run are lost")
-    removed = {
-        name
-        for db in DATABASES
-        for name in initial_members[str(db)] - final_members[str(db)]
-        if view.node(name) is not None
-    }
-    if outcome.kind == "healthy":
-        outcome.damage += [
-            f"healthy member {name} was removed" for name in sorted(removed - environment.removable_members)
-        ]
-    for loss in watch.losses:
-        is_announced = any(start <= loss.at <= end for start, end in outcome.announced_stalls)
-        if loss.at >= outcome.first_change_at and not is_announced:
-            outcome.damage.append(str(loss))
-    if outcome.kind == "healthy" and outcome.remaining_problems:
-        outcome.kind, outcome.cause = "false-safe", "; ".join(outcome.remaining_problems[:3])
 
 
 def main() -> int:

@@ -71,6 +71,8 @@ START_NODES = re.compile(r"\bstart (?!script)((?:[\w.-]+, )*[\w.-]+ and [\w.-]+|
 """Matches advice to start one node or a list of nodes."""
 COMPACT_FIRST = re.compile(r"compact the logs of the running members.*?\. Then (?P<rest>.*)")
 """Matches advice whose first commands must run before the rest of it."""
+PAUSE_FIRST = re.compile(r"run (?P<command>kubectl rollout pause [^(]*) \(.*?\), and then ")
+"""Matches a command that must run before nodes are started, and only then."""
 INLINE_LOOP = re.compile(r"(for p in .*?; done)(?:; )?")
 """Matches a loop among the commands of a one-line error."""
 NO_COPY_ADVICE = re.compile("bootstrap (?:empty databases|an empty nb)")
@@ -154,8 +156,10 @@ class RunOutcome:
     damage: list[str] = field(default_factory=list)
     control_damage: list[str] = field(default_factory=list)
     """Damage that also occurred in a control run without any advice."""
-    started: list[tuple[float, str]] = field(default_factory=list)
-    """The time and the name of each machine that the operator powered on."""
+    lost_rows: dict[str, frozenset[tuple[str, str]]] = field(default_factory=dict)
+    """For each entry of ``damage`` that is about rows, the database and the name of each lost row."""
+    seconds: float = 0.0
+    """The simulated time for which the operator worked."""
     remaining_problems: list[str] = field(default_factory=list)
     first_change_at: float = math.inf
     """The time of the operator's first command that is not read-only."""
@@ -170,7 +174,7 @@ class RunOutcome:
     def list_signatures(self) -> list[str]:
         """Return the other failures as signatures for tests/known_failures.toml, each followed by the fault types."""
         symptoms = [re.sub(r" at \d+ s", "", item) for item in self.damage if item.startswith(QUORUM_LOST)]
-        if self.kind not in ("healthy", "no-copy", "unsupported"):
+        if self.kind not in ("healthy", "no-copy"):
             symptoms.append(f"{self.kind}: {' '.join(self.cause.split())}")
         cluster, *faults = self.state.split()
         names = " ".join(sorted(re.split("[:=]", fault)[0] for fault in faults))
@@ -239,8 +243,8 @@ class AdviceFollower:
         command = shlex.join(["sh", "-c", node_script(), "sh", match[2]])
         return "".join(run_on_node(lab, node, command).out for node in match[1].split())
 
-    def compare_files(self, commands: list[str], depth: int) -> bool:
-        """Add a node's files to pasted output, and follow the advice of the finding about those files.
+    def compare_files(self, commands: list[str], depth: int, *, is_comparison: bool) -> bool:
+        """Add a node's files to pasted output. Follow the finding about those files, or else the first finding.
 
         The simulated shell cannot run ``ovnswap collect``, so pasted output takes the place of the cluster file.
         """
@@ -250,7 +254,11 @@ class AdviceFollower:
         self.text.write_text(collected + self.capture(script.removesuffix(" >>cluster.txt")))
         self.read("status")  # Add any statuses that it asks for, which a cluster file would already have.
         findings = json.loads(self.read("status", "-o", "json").out)["findings"]
-        finding = next(item for item in findings if item["id"] in ("LAST-COPY", "FILES"))
+        about_files = [item for item in findings if item["id"] in ("LAST-COPY", "FILES")]
+        finding = next(iter(about_files if is_comparison else findings), None)
+        if finding is None:  # The problem has ended in the meantime.
+            self.text = previous
+            return True
         self.note(f"status with the node's files: {finding['id']}: {finding['seen']}")
         if finding["commands"] == commands:
             raise Stuck("repeated-request", finding["todo"])
@@ -303,8 +311,6 @@ class AdviceFollower:
         """
         if "ovnswap collect gathers more" in advice.text:
             self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
-        if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
-            return self.compare_files(advice.commands, depth)
         if compaction := COMPACT_FIRST.match(advice.text):
             commands = list(takewhile(lambda line: "ovsdb-server/compact" in line, advice.commands))
             self.run_commands(commands or INLINE_LOOP.findall(advice.text), advice, depth)
@@ -319,6 +325,8 @@ class AdviceFollower:
         is_conditional = any(option.startswith("if it is permanently lost") for option in others)
         if advice.commands and is_conditional and self.try_alternative(first, advice, depth, refused_command):
             return True  # The commands belong to the other alternative.
+        if advice.commands[-1:] == ["ovnswap status cluster.txt"]:
+            return self.compare_files(advice.commands, depth, is_comparison=advice.text.startswith("compare"))
         # The steps that bootstrap empty databases are not all commands, and they end the run anyway.
         if advice.commands and not NO_COPY_ADVICE.search(advice.text):
             has_run = self.run_commands_once(advice.commands, advice, depth)
@@ -339,8 +347,11 @@ class AdviceFollower:
 
     def try_alternative(self, option: str, advice: Advice, depth: int, refused_command: list[str] | None) -> bool:
         """Try one alternative of ``advice``, and return whether the operator acted on it."""
+        pause, option = PAUSE_FIRST.search(option), PAUSE_FIRST.sub("", option)
         if match := START_NODES.search(option):
             if machines := self.find_powered_off(match[1]):
+                if pause:
+                    self.run_commands([pause["command"]], advice, depth)
                 self.switch_on(machines)
                 return True
             if not (OVNSWAP_COMMAND.search(option) or NO_COPY_ADVICE.search(option) or "kubectl" in option):
@@ -395,8 +406,8 @@ class AdviceFollower:
     def switch_on(self, machines: list[str]) -> None:
         for name in self.environment.powered_off.intersection(machines):
             self.note(f"powers on {name}")
+            self.note_change()
             inject(self.environment, FaultKind.NODE_UP, name)
-            self.outcome.started.append((self.environment.lab.now(), name))
         self.environment.powered_off.difference_update(machines)
 
     # -- ovnswap commands --

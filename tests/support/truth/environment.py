@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from harness.cli import change_output
-from harness.cli.app import cli
+from harness.cli.app import INTERNAL_ERROR_EXIT_CODE, cli
 from harness.cli.commands import plan as plan_command
 from harness.cli.options import run as run_options
 from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
@@ -212,6 +212,9 @@ class CliEnvironment:
         result = CliRunner(env=self._env).invoke(cli, list(arguments), input="")
         if result.exception is not None and not isinstance(result.exception, SystemExit):
             raise result.exception
+        # The CLI turns an unexpected exception into this exit code.
+        if result.exit_code == INTERNAL_ERROR_EXIT_CODE and Killed.__name__ not in result.stderr:
+            raise RuntimeError(f"ovnswap {' '.join(arguments)}: {result.stderr.strip().splitlines()[-1]}")
         return CliResult(result.exit_code, result.stdout, result.stderr)
 
     def capture_output(self) -> str:

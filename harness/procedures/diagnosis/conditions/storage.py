@@ -17,7 +17,7 @@ from harness.procedures.diagnosis._advice_forecast import describe_stall
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
-from harness.procedures.recover_errors import format_node_script
+from harness.procedures.recover_errors import format_file_collection
 from harness.procedures.steps import DeletePod, ScaleMonitor
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.clients import may_have_monitor
@@ -267,11 +267,7 @@ def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) ->
             f"lacks (a plan to add {node} does this for you). These commands do not change the cluster. They use "
             "kubectl's current context, and overwrite cluster.txt"
         )
-        return todo, (
-            "ovnswap collect | sh >cluster.txt",
-            f"{format_node_script(view, [node])} >>cluster.txt",
-            "ovnswap status cluster.txt",
-        )
+        return todo, format_file_collection(view, [node])
     present = [database for database in DATABASES if {database.file, database.header} & set(files.databases)]
     commands = [command for database in present for command in kubectl.set_files_aside(view, database, node)]
     todo = f"move them aside before {node} runs ovn-central again (a plan to add the node does this for you)"
