@@ -1,4 +1,4 @@
-"""Decide which ports of nb contradict Kubernetes. ``docs/reference/outdated-ports.md`` lists the rules.
+"""Decide which ports of nb contradict Kubernetes. ``ovnswap explain RemoveOutdatedPorts`` lists the rules.
 
 The ports must have been read before the Kubernetes objects. An object exists before kube-ovn-controller creates its
 port, so a port without an object then belongs to a deleted object, and never to a new one.

@@ -24,7 +24,7 @@ from harness.addons.model_checker.logs import CHANGE, NO_OP, WRITE, LogStore, al
 
 
 class Property(StrEnum):
-    """The properties to check. The values are the IDs in docs/reference/properties.md."""
+    """The properties to check. The values are their IDs for ``ovnswap explain``."""
 
     ONE_LEADER = "S1"
     """Each term has at most one leader."""

@@ -1,13 +1,16 @@
-"""``ovnswap explain``: describe a finding or check by its ID, and show how to fix it."""
+"""``ovnswap explain``: describe an ID that ovnswap prints, and show how to fix the problem."""
 
 from __future__ import annotations
 
 import difflib
+import inspect
 import re
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import MISSING, dataclass, fields, replace
 from functools import cache
 from importlib import resources
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -17,8 +20,17 @@ from harness.cli.output import check_writable, write
 from harness.errors import BadInput
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data as data
+from harness.report._details import format_details, load_details
 from harness.report.wrapping import wrap_text
 from harness.util.shipped import document_sections
+
+if TYPE_CHECKING:
+    from harness.invariants import Invariant
+    from harness.procedures.safety_rules import SafetyRule
+    from harness.procedures.steps import Step
+
+_LISTS = ("faults", "topics")
+"""The arguments that select a list instead of one ID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +44,7 @@ class Explanation:
         diagnosis: How to diagnose it manually.
         remediation: How to fix it.
         sources: References to public documentation or source files.
+        details: The special cases, as Markdown.
     """
 
     id: str
@@ -41,6 +54,7 @@ class Explanation:
     diagnosis: str
     remediation: str
     sources: tuple[str, ...]
+    details: str = ""
 
 
 @cache
@@ -55,7 +69,13 @@ def explanations() -> tuple[Explanation, ...]:
         entries.append(
             Explanation(name, paragraphs["Blocks changes"] == "yes", title, cause, diagnosis, remediation, sources)
         )
-    return tuple(entries)
+    return tuple(map(_add_details, entries))
+
+
+def _add_details(entry: Explanation) -> Explanation:
+    """Return ``entry`` with its sections of details.md appended to its details."""
+    parts = (entry.details, load_details().get(entry.id, ""))
+    return replace(entry, details="\n\n".join(filter(None, parts)))
 
 
 def _short_explanation(name: str, title: str, remediation: str = "", *sources: str) -> Explanation:
@@ -67,77 +87,148 @@ def _short_explanation(name: str, title: str, remediation: str = "", *sources: s
 def other_explanations() -> list[Explanation]:
     """Return the explanations of the remaining IDs that appear in reports.
 
-    These are lint rules, faults, steps, run outcomes, invariants and the checks of ``check`` and ``verify``. They are
-    loaded only when an ID is not in :func:`explanations`.
+    These are the terms and checks of ``words.txt``, lint rules, safety rules, properties, faults and steps. They are
+    loaded only when an ID is requested.
     """
     from harness.invariants import CATALOGUE as PROPERTIES
+    from harness.procedures.safety_rules import RULES as SAFETY_RULES
     from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
-    from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 
-    steps = {name: step for name, step in STEP_CLASSES_BY_NAME.items() if step.__module__.startswith("harness.")}
+    steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
     rules = document_sections("harness", "addons/runbooks/lint/rules.md")
     glossary = resources.files("harness.report").joinpath("words.txt").read_text("utf-8")
-    return [
-        *(
-            _short_explanation(
-                name, paragraphs["Why"], paragraphs.get("Fix", ""), *filter(None, [paragraphs.get("Source")])
-            )
-            for name, paragraphs in rules.items()
-        ),
-        *(
-            _short_explanation(invariant.id, f"invariant: {invariant.statement}", "", invariant.source)
-            for invariant in PROPERTIES
-        ),
-        *(_short_explanation(fault.name, f"injected fault: {fault.words}") for fault in SELECTABLE_FAULTS.values()),
-        *(_short_explanation(name, f"step: {_summarize(step)}") for name, step in steps.items()),
+    entries = [
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
+        *(_explain_lint_rule(name, paragraphs) for name, paragraphs in rules.items()),
+        *map(_explain_safety_rule, SAFETY_RULES),
+        *map(_explain_property, PROPERTIES),
+        *(replace(fault, title=f"injected fault: {fault.title}") for fault in _list_faults()),
+        *(_explain_step(step, SAFETY_RULES) for step in steps),
+    ]
+    return [_add_details(entry) for entry in entries]
+
+
+def _list_faults() -> list[Explanation]:
+    """Return the faults that a rehearsal can inject, followed by those that a lab can only start with."""
+    from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
+    from harness.rehearsal.faults.initial import INITIAL_FAULTS
+
+    initial_only = [fault for name, fault in INITIAL_FAULTS.items() if name not in SELECTABLE_FAULTS]
+    return [
+        *(_short_explanation(fault.name, fault.words) for fault in SELECTABLE_FAULTS.values()),
+        *(_short_explanation(fault.name, f"{fault.words} (only with --initial-fault)") for fault in initial_only),
     ]
 
 
-def _summarize(step: type) -> str:
-    """Return the first paragraph of the docstring of ``step``, on one line."""
-    return " ".join((step.__doc__ or "").partition("\n\n")[0].replace("``", "`").split())
+def _explain_lint_rule(name: str, paragraphs: Mapping[str, str]) -> Explanation:
+    remediation = paragraphs.get("Fix", "")
+    if "Python" in paragraphs:
+        remediation += f". In a Python procedure, {paragraphs['Python']}"
+    sources = [paragraphs["Source"]] if "Source" in paragraphs else []
+    return _short_explanation(name, paragraphs["Why"], remediation, *sources)
+
+
+def _explain_safety_rule(rule: SafetyRule) -> Explanation:
+    from harness.procedures.safety_rules import NotEnforced, Route
+    from harness.procedures.steps import Step
+
+    routes = []
+    for route in Route:
+        how = rule.get_enforcement(route)
+        description = f"Not enforced. {how.reason}" if isinstance(how, NotEnforced) else how
+        routes.append(f"- {route.value}: {description}")
+    steps = "every step" if Step in rule.steps else ", ".join(step.__name__ for step in rule.steps)
+    details = (f"The rule guards {steps}.", "### Enforcement", "\n".join(routes))
+    return replace(_short_explanation(rule.id, f"safety rule: {rule.statement}"), details="\n\n".join(details))
+
+
+def _explain_property(invariant: type[Invariant]) -> Explanation:
+    from harness.invariants import Grade
+
+    outcomes = {Grade.SAFETY: "unsafe", Grade.ORDER: "stuck", Grade.RUN: "an invalid test"}
+    details = f"A run that violates this property is {outcomes[invariant.grade]}."
+    if invariant.end_grade is not None and invariant.end_grade is not invariant.grade:
+        details += f" If the violation is found in the end state, the run is {outcomes[invariant.end_grade]}."
+    summary = _short_explanation(invariant.id, f"invariant: {invariant.statement}", "", invariant.source)
+    return replace(summary, details=details)
+
+
+def _explain_step(step: type[Step], rules: Iterable[SafetyRule]) -> Explanation:
+    """Describe ``step`` with its whole docstring, its arguments and those of the safety ``rules`` that guard it."""
+    docstring = re.sub(r"(?::\w+:)?`+([^`]+)`+", r"`\1`", inspect.getdoc(step) or "")
+    prose, _, attributes = docstring.partition("\n\nAttributes:\n")
+    summary, _, body = prose.partition("\n\n")
+    details = [re.sub(r"(?m)^\* ", "- ", body), re.sub(r"(?m)^    (\w+): ", r"- `\1`: ", attributes)]
+    if arguments := _list_arguments(step):
+        details += ["### Arguments", "\n".join(arguments)]
+    if guards := [f"- {rule.id}: {rule.statement}" for rule in rules if step in rule.steps]:
+        details += ["### Safety rules", "\n".join(guards)]
+    entry = _short_explanation(step.__name__, f"step: {' '.join(summary.split())}")
+    return replace(entry, details="\n\n".join(filter(None, details)))
+
+
+def _list_arguments(step: type[Step]) -> list[str]:
+    """Return a list item for each argument of ``step``, with its default and the values that it accepts."""
+    from harness.procedures.steps._arguments import ARGUMENT_FORMS
+
+    items = []
+    for field in fields(step):
+        default = "" if field.default is MISSING else f"={field.default!r}"
+        items.append(f"- `{field.name}{default}`: {ARGUMENT_FORMS[field.name].description}")
+    return items
 
 
 @click.command(cls=SectionCommand)
 @click.argument("name", metavar="[ID]", required=False)
 @output_options("text", "json")
 def explain(name: str | None, form: str | None, path: Path | None) -> None:
-    """Explain a finding: its cause, diagnosis and remediation.
+    """Explain an ID that ovnswap prints, with its special cases.
 
-    ID is a finding of `ovnswap status`, a check of `ovnswap plan`, a lint rule, an invariant, a fault, a step or a term
-    from a report. Without an ID, list all findings and plan checks. Use `faults` to list the faults that a rehearsal
-    can inject.
+    ID is a finding, a check, a lint rule, a safety rule, a property, a fault, a step or a term from a report. Without
+    an ID, list all findings and plan checks. Use `faults` to list the faults, and `topics` to list the IDs and terms
+    that have further details.
     """
     check_writable(path)
-    if name == "faults":
-        from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
-
-        entries = [_short_explanation(item.name, item.words) for item in SELECTABLE_FAULTS.values()]
+    if name is None:
+        entries = list(explanations())
+    elif name == "faults":
+        entries = _list_faults()
+    elif name == "topics":
+        entries = [entry for entry in (*explanations(), *other_explanations()) if entry.id in load_details()]
     else:
-        entries = list(explanations()) if name is None else [find_explanation(name)]
+        entries = _find_meanings(name)
     if form == "json":
         items = [
             {"id": item.id, "title": item.title, "forbidsChanges": item.blocks_plans}
             | {"cause": item.cause, "look": item.diagnosis, "mend": item.remediation, "sources": item.sources}
+            | {"details": item.details}
             for item in entries
         ]
         write(data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
-    elif len(entries) > 1:
+    elif name is None or name in _LISTS:
         width = max(len(entry.id) for entry in entries)
         write("\n".join(f"{entry.id.ljust(width)}  {entry.title}" for entry in entries), path)
     else:
-        write("\n".join(format_explanation(entries[0])), path)
+        write("\n\n".join("\n".join(format_explanation(entry)) for entry in entries), path)
 
 
 def find_explanation(name: str) -> Explanation:
     """Look up an ID, ignoring case. Raises :class:`BadInput`, suggesting a similar ID, if it is not found."""
-    known = {entry.id.lower(): entry for entry in explanations()}
-    if name.lower() not in known:
-        known |= {entry.id.lower(): entry for entry in other_explanations()}
-    if name.lower() in known:
-        return known[name.lower()]
-    ids = {"faults": "faults"} | {key: entry.id for key, entry in known.items()}
+    return _find_meanings(name)[0]
+
+
+def _find_meanings(name: str) -> list[Explanation]:
+    """Return every explanation of an ID. For example, ``STALL`` is both a check and a lint rule.
+
+    An exact match takes precedence, because the check ``RESTART`` and the fault ``restart`` differ only in case.
+    """
+    known = [*explanations(), *other_explanations()]
+    name = re.sub(r" \d+$", "", name)  # A dry run numbers its checks, as in "STEP 4".
+    if exact := [entry for entry in known if entry.id == name]:
+        return exact
+    if ignoring_case := [entry for entry in known if entry.id.lower() == name.lower()]:
+        return ignoring_case
+    ids = {known_id.lower(): known_id for known_id in (*_LISTS, *(entry.id for entry in known))}
     near = [ids[match] for match in difflib.get_close_matches(name.lower(), ids, cutoff=0.7)]
     todo = f"ovnswap explain {near[0]}" if near else "run ovnswap explain without an ID to list the findings"
     raise BadInput(f"unknown ID {name!r}", todo=todo)
@@ -155,6 +246,7 @@ def format_explanation(entry: Explanation) -> list[str]:
         ("Remediation", entry.remediation),
     ):
         lines += ["", title, *_format_paragraph(paragraph)] if paragraph else []
+    lines += format_details(entry.details)
     return [*lines, *(["", "References", *(f"  {source}" for source in entry.sources)] if entry.sources else [])]
 
 

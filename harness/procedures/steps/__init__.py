@@ -4,7 +4,8 @@ A step defines its commands, its precondition, its action, its completion check 
 are stored in plans and journals, so they must not change.
 
 Start with :class:`Step` in ``base.py``, then read ``raft.py`` and ``rollout.py``. ``docs/how-to/write-a-procedure.md``
-shows how to use the steps in your own procedure. The classes' docstrings are published in ``docs/reference/steps.md``.
+shows how to use the steps in your own procedure. ``ovnswap explain STEP`` prints a class's docstring, and
+``docs/reference/steps.md`` has its summary.
 """
 
 from harness.cluster import CENTRAL

@@ -61,7 +61,7 @@ _DEFAULT_PROGRESS_DEADLINE = 600
 class SetMinReadySeconds(Step):
     """Set ``minReadySeconds``, which delays the rollout's next pod deletion and restarts no pod.
 
-    The guarded procedure uses 30, also after a handover. With ``seconds`` 0, the step restores the value from before
+    The guarded procedure uses 30, also after a takeover. With ``seconds`` 0, the step restores the value from before
     the run, which an annotation on the Deployment holds.
     """
 

@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 import re
 
 import pytest
 
-from harness.cli.commands.explain import explanations, find_explanation, format_explanation
+from harness.cli.commands.explain import explanations, find_explanation, format_explanation, other_explanations
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
+from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
+from harness.rehearsal.faults.initial import INITIAL_FAULTS
+from harness.report._details import format_details, load_details
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 
 ENTRIES = explanations()
+
+
+def list_words(text: str) -> list[str]:
+    return re.findall(r"\w+", text)
+
+
+def contains_in_order(lines: list[str], text: str) -> bool:
+    """Return whether ``lines`` have every word of ``text`` in order, regardless of the markup and the line breaks."""
+    remaining = iter(list_words("\n".join(lines)))
+    return all(word in remaining for word in list_words(text))
 
 
 def test_explain_lists_all_entries_and_shows_one_by_id() -> None:
@@ -31,7 +46,9 @@ def test_explain_lists_all_entries_and_shows_one_by_id() -> None:
 
 def test_explain_lists_faults() -> None:
     lines = ovnswap("explain", "faults").stdout.splitlines()
-    assert [line.split()[0] for line in lines] == list(SELECTABLE_FAULTS)
+    assert [line.split()[0] for line in lines] == list(SELECTABLE_FAULTS | INITIAL_FAULTS)
+    initial_only = {line.split()[0] for line in lines if "--initial-fault" in line}
+    assert initial_only == set(INITIAL_FAULTS) - set(SELECTABLE_FAULTS)
     assert SELECTABLE_FAULTS["node-loss"].words[:20] in lines[list(SELECTABLE_FAULTS).index("node-loss")]
 
 
@@ -65,3 +82,65 @@ def test_entries_follow_order_of_condition_catalogue() -> None:
         (entry.id, entry.blocks_plans) for entry in ENTRIES[: len(CATALOGUE)]
     ]
     assert ENTRIES[len(CATALOGUE)].id == "Q-STRICT"
+
+
+def test_explain_prints_whole_docstring_of_every_step() -> None:
+    entries = [entry for entry in other_explanations() if entry.title.startswith("step: ")]
+    assert "RollNextPod" in [entry.id for entry in entries]
+    for entry in entries:
+        docstring = re.sub(r":\w+:(?=`)|Attributes:", "", inspect.getdoc(STEP_CLASSES_BY_NAME[entry.id]))
+        assert contains_in_order(format_explanation(entry), docstring), entry.id
+
+
+def test_explain_prints_arguments_and_safety_rules_of_step() -> None:
+    output = ovnswap("explain", "ClearFiles").stdout
+    assert mentions(output, "is_down=False", "view.directory", "LAST-COPY-KEPT")
+    assert "KICK-QUORUM" not in output
+
+
+def test_explain_prints_enforcement_of_safety_rule_on_every_route() -> None:
+    for rule in RULES:
+        lines = format_explanation(find_explanation(rule.id))
+        for route in Route:
+            how = rule.get_enforcement(route)
+            expected = f"Not enforced {how.reason}" if isinstance(how, NotEnforced) else how
+            assert contains_in_order(lines, f"{rule.statement} {route.value} {expected}"), rule.id
+
+
+@pytest.mark.parametrize(("name", "outcomes"), [("S1", ["unsafe"]), ("P5", ["unsafe", "stuck"]), ("L1", ["stuck"])])
+def test_explain_prints_outcome_of_property(name: str, outcomes: list[str]) -> None:
+    assert re.findall("unsafe|stuck", find_explanation(name).details) == outcomes
+
+
+@pytest.mark.parametrize(
+    ("name", "ids"),
+    [
+        ("STALL", ["STALL", "STALL"]),
+        ("restart", ["restart"]),
+        ("RESTART", ["RESTART"]),
+        ("Restart", ["RESTART", "restart"]),
+        ("Label", ["Label"]),
+        ("STEP 4", ["STEP"]),
+    ],
+)
+def test_explain_prints_every_meaning_and_prefers_exact_case(name: str, ids: list[str]) -> None:
+    report = json.loads(ovnswap("explain", name, "-o", "json").stdout)
+    assert [item["id"] for item in report["items"]] == ids
+    assert re.findall(r"(?m)^([\w-]+): ", ovnswap("explain", name).stdout) == ids
+
+
+def test_every_section_of_details_is_listed_and_printed_completely() -> None:
+    listed = [line.split()[0] for line in ovnswap("explain", "topics").stdout.splitlines()]
+    assert sorted(listed) == sorted(load_details())
+    for name, text in load_details().items():
+        without_table_headings = re.sub(r"(?m)^\|.*\n\|-.*\n", "", text)
+        assert contains_in_order(format_explanation(find_explanation(name)), without_table_headings), name
+        assert not re.search(r"\]\(|\*\*", text), f"a terminal cannot show the links or the bold text of {name}"
+
+
+def test_format_details_formats_each_kind_of_block() -> None:
+    text = (
+        "### Title\n\nOne\nline:\n- an\n  item\n\n| ID | Fix | Note |\n|---|---|---|\n| a | b | |\n\n```\nls  -l\n```"
+    )
+    lines = ["", "Title", "", "  One line:", "  - an item", "", "  - ID: a", "    Fix: b", "", "    ls  -l"]
+    assert format_details(text) == lines
