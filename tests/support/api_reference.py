@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import inspect
 import re
+import textwrap
 from dataclasses import MISSING, Field, fields
 
 from harness.cluster import ClusterView, Node, Pod, Versions, Workload, health
 from harness.procedures import steps
-from harness.procedures.steps._arguments import ARGUMENT_FORMS
 
 STEP_GROUPS = {
     "raft": "Change and check the Raft members",
@@ -29,21 +29,11 @@ STEP_GROUPS = {
 }
 """The heading for each module of ``harness.procedures.steps`` that defines steps."""
 
-SUMMARY_ONLY_MODULES = ("repair", "recover", "_restore", "_compaction", "_reconnect", "_ports")
-"""The modules whose steps get only a summary, except for :data:`MEMBERSHIP_STEPS`."""
-
-MEMBERSHIP_STEPS = (steps.AwaitVoter, steps.RemoveStale, steps.RestartWriter)
-"""The steps of those modules that a removal, addition or replacement also uses."""
-
-NAME_ONLY_FIELDS: dict[type, set[str]] = {
-    ClusterView: {
-        *("northd_probe_ms", "remarks", "backups", "logs", "from_input"),
-        *("symptoms", "evidence", "certificates", "chains", "accepted"),
-    },
-    Pod: {"reason", "behind", "messages", "memory_limit", "unready_since", "init_container"},
-    Workload: {"placing", "unsupported", "saved", "settings", "sets_version_compatibility"},
+DESCRIBED_MEMBERS = {
+    *("label", "directory", "nodes", "pods", "workloads", "versions", "unknown", "has_final_steps", "node_ips"),
+    *("node", "node_at", "name_at", "labelled", "workload", "pods_of", "central_pod", "leader"),
 }
-"""The fields that are listed without their description, because they serve mainly for diagnosis."""
+"""The members of ``ClusterView`` that a procedure usually needs. All other fields and methods are only named."""
 
 
 def format_table(headings: tuple[str, ...], rows: list[tuple[str, ...]]) -> str:
@@ -77,12 +67,6 @@ def format_summary(owner: object) -> str:
     return " ".join(parse_docstring(owner)[0].partition("\n\n")[0].split())
 
 
-def format_step(cls: type[steps.Step]) -> str:
-    body, attributes = parse_docstring(cls)
-    arguments = "\n".join(f"- `{name}`: {description}" for name, description in attributes.items())
-    return "\n\n".join(filter(None, (f"### {cls.__name__}", format_signature(cls), body, arguments)))
-
-
 def format_steps() -> str:
     exported = [getattr(steps, name) for name in steps.__all__]
     classes = [
@@ -93,18 +77,9 @@ def format_steps() -> str:
         groups[cls.__module__.rpartition(".")[2]].append(cls)
     parts = []
     for module, group in groups.items():
-        brief = [cls for cls in group if module in SUMMARY_ONLY_MODULES and cls not in MEMBERSHIP_STEPS]
-        summaries = "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in brief)
-        parts += [f"## {STEP_GROUPS[module]}", summaries, *(format_step(cls) for cls in group if cls not in brief)]
-    return "\n\n".join(filter(None, parts)) + "\n"
-
-
-def format_argument_forms() -> str:
-    names: dict[str, list[str]] = {}
-    for name, form in ARGUMENT_FORMS.items():
-        names.setdefault(form.description, []).append(f"`{name}`")
-    rows = [(", ".join(group), description[0].upper() + description[1:]) for description, group in names.items()]
-    return format_table(("Argument", "Value"), rows) + "\n"
+        summaries = "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in group)
+        parts += [f"## {STEP_GROUPS[module]}", summaries]
+    return "\n\n".join(parts) + "\n"
 
 
 def format_method(name: str, member: object) -> tuple[str, ...]:
@@ -118,21 +93,23 @@ def format_method(name: str, member: object) -> tuple[str, ...]:
 
 
 def format_class(cls: type) -> str:
-    """Return the fields that the docstring of ``cls`` describes, and all of its public methods and properties."""
+    """Return the summary of ``cls``, and its public fields, methods and properties."""
     body, attributes = parse_docstring(cls)
-    types = {field.name: field.type for field in fields(cls)}
-    public = [name for name in types if not name.startswith("_")]
-    missing = [name for name in public if name not in attributes]
+    types = {field.name: field.type for field in fields(cls) if not field.name.startswith("_")}
+    missing = [name for name in types if name not in attributes]
     assert cls is not ClusterView or not missing, f"describe {missing} in the docstring of ClusterView"
-    attributes = {name: text for name, text in attributes.items() if name not in NAME_ONLY_FIELDS.get(cls, ())}
-    rows = [(f"`{name}`", f"`{types[name]}`", description) for name, description in attributes.items()]
-    undescribed = [f"`{name}`" for name in public if name not in attributes]
-    for name, member in vars(cls).items():
-        if not name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
-            rows.append(format_method(name, member))
+    methods = {
+        name: member
+        for name, member in vars(cls).items()
+        if not name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property))
+    }
+    described = DESCRIBED_MEMBERS if cls is ClusterView else set()
+    rows = [(f"`{name}`", f"`{types[name]}`", attributes[name]) for name in types if name in described]
+    rows += [format_method(name, member) for name, member in methods.items() if name in described]
     table = format_table(("Name", "Type", "Description"), rows) if rows else ""
-    others = f"{'Other fields' if attributes else 'Fields'}: {', '.join(undescribed)}." if undescribed else ""
-    return "\n\n".join(filter(None, (f"## {cls.__name__}", body, others, table)))
+    names = ", ".join(f"`{name}`" for name in (*types, *methods) if name not in described)
+    others = textwrap.fill(f"{'Other attributes' if rows else 'Attributes'}: {names}.", 140)
+    return "\n\n".join(filter(None, (f"## {cls.__name__}", body, table, others)))
 
 
 def format_cluster_view() -> str:

@@ -23,6 +23,7 @@ CODE_BLOCKS = re.compile(r"(?ms)^```\w*\n(.*?)^```")
 DOCS = ROOT / "docs"
 SOURCE_READMES = ("[a-z]*/README.md", "bench/results.md", "scenarios/corpus/README.md", "tests/*/*/README.md")
 PAGES = sorted({README, *DOCS.rglob("*.md"), *(page for pattern in SOURCE_READMES for page in ROOT.glob(pattern))})
+PAGES.append(ROOT / "harness" / "report" / "details.md")
 
 
 def test_documentation_diagram_matches_current_replace_procedure() -> None:

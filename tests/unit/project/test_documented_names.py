@@ -18,6 +18,7 @@ from tests.support.paths import ROOT
 API_TEXT = (ROOT / "docs" / "reference" / "python-api.md").read_text(encoding="utf-8")
 STEPS_TEXT = (ROOT / "docs" / "reference" / "steps.md").read_text(encoding="utf-8")
 PAGES = [*sorted(ROOT.glob("README*.md")), *sorted((ROOT / "docs").rglob("*.md")), ROOT / "scenarios" / "README.md"]
+PAGES += sorted((ROOT / "harness").rglob("*.md"))  # The text of `ovnswap explain`.
 COPIED_FILES = [
     ROOT / "scenarios" / "test_remove.py",
     ROOT / "scenarios" / "test_quorum_safety.py",
