@@ -1,7 +1,7 @@
 """The state machine of one Raft server, which maps events to effects without a clock, randomness or I/O.
 
 Effects are ordered. A message that exposes a term, vote or index is sent only after that value is reported as durable.
-Times are in milliseconds. Sources: ovsdb/raft.c and docs/internals/facts.md.
+Times are in milliseconds. Sources: ovsdb/raft.c and fake_raft/README.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Differences between Kube-OVN releases that affect membership changes (see docs/internals/kube-ovn-scripts.md)."""
+"""Differences between Kube-OVN releases that affect membership changes (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from harness.procedures.steps.base import Goal, Problem
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.
 
-Removing a pod can take a minute (docs/internals/facts.md).
+Removing a pod can take a minute (bench/results.md).
 """
 
 

@@ -1,6 +1,6 @@
 """Steps that control which ovn-central pod restarts and when, so that Raft keeps quorum.
 
-They use three mechanisms (see docs/internals/facts.md):
+They use three mechanisms (see fake_kube/README.md):
 
 * ``rollout pause`` stops further pod deletions.
 * ``minReadySeconds`` delays the next deletion in case the pause is late.

@@ -1,4 +1,4 @@
-"""Both backends run the start script, health check and leader checker as docs/internals/kube-ovn-scripts.md says."""
+"""Both backends run the start script, health check and leader checker as fake_kube/README.md says."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Scenarios whose results differ between OVS release families (see docs/internals/facts.md).
+"""Scenarios whose results differ between OVS release families (see fake_raft/README.md).
 
 Each scenario runs on a real or simulated backend and returns its observations. ``DIFFERENCES`` lists the allowed values
 for each family. The failure corpus refers to scenarios by function name, so do not rename them.

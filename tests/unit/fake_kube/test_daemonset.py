@@ -1,4 +1,4 @@
-"""Tests for DaemonSet rollouts in the Kubernetes simulator (see docs/internals/facts.md)."""
+"""Tests for DaemonSet rollouts in the Kubernetes simulator (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

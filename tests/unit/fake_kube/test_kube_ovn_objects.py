@@ -1,4 +1,4 @@
-"""Tests for Kube-OVN's profiles, workloads, health check and leader checker (see docs/internals/facts.md)."""
+"""Tests for Kube-OVN's profiles, workloads, health check and leader checker (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

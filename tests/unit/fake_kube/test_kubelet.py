@@ -1,4 +1,4 @@
-"""Tests for probes, container restarts, backoff and kubelet restarts (see docs/internals/facts.md)."""
+"""Tests for probes, container restarts, backoff and kubelet restarts (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

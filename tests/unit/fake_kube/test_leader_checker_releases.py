@@ -1,4 +1,4 @@
-"""Release-specific rules of the leader checker and the chart (docs/internals/kube-ovn-scripts.md)."""
+"""Release-specific rules of the leader checker and the chart (fake_kube/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests for node failure, cordoning and node deletion (see docs/internals/facts.md)."""
+"""Tests for node failure, cordoning and node deletion (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of command sequences that were run on a real cluster (see docs/internals/facts.md), and of determinism."""
+"""Tests of command sequences that were run on a real cluster (see fake_kube/README.md), and of determinism."""
 
 from __future__ import annotations
 

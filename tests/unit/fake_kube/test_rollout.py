@@ -1,4 +1,4 @@
-"""Tests for Deployment rollouts: ordering, misordered commands, pause and undo (see docs/internals/facts.md)."""
+"""Tests for Deployment rollouts: ordering, misordered commands, pause and undo (see fake_kube/README.md)."""
 
 from __future__ import annotations
 
@@ -245,7 +245,7 @@ def test_scale_before_set_env_replaces_crash_looping_new_pod_first() -> None:
 
 
 def test_removal_commands_without_waits_delete_healthy_pod_first() -> None:
-    """All commands run within half a second, so the kicked pod is still Ready (see docs/internals/facts.md)."""
+    """All commands run within half a second, so the kicked pod is still Ready (see fake_kube/README.md)."""
     lab = create_central_lab("BCA")
     lab.runtime.unhealthy.add("C")
     unlabel(lab, "C")

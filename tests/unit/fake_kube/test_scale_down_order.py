@@ -1,4 +1,4 @@
-"""Tests for the order in which a ReplicaSet deletes pods on scale-down (see docs/internals/facts.md)."""
+"""Tests for the order in which a ReplicaSet deletes pods on scale-down (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests for the decisions of the simulated ovn-central start script (see docs/internals/kube-ovn-scripts.md)."""
+"""Tests for the decisions of the simulated ovn-central start script (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

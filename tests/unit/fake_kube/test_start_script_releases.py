@@ -1,4 +1,4 @@
-"""The start script model and the offline image's script follow each release (docs/internals/kube-ovn-scripts.md)."""
+"""The start script model and the offline image's script follow each release (fake_kube/README.md)."""
 
 from __future__ import annotations
 

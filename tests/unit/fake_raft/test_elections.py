@@ -1,4 +1,4 @@
-"""Tests for elections, leader step-down and leadership transfer in each OVS release (see docs/internals/facts.md)."""
+"""Tests for elections, leader step-down and leadership transfer in each OVS release (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

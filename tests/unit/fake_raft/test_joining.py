@@ -1,4 +1,4 @@
-"""Tests for joining a cluster, including failed joins (see docs/internals/facts.md)."""
+"""Tests for joining a cluster, including failed joins (see fake_raft/README.md)."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def test_join_is_confirmed_before_commit_and_can_be_rolled_back(profile: Profile
 
 def test_join_stays_stuck_after_leadership_change_on_ovs_3_1() -> None:
     """Without the join fixes, a server keeps its pending additions when it loses leadership (see
-    docs/internals/facts.md).
+    fake_raft/README.md).
     """
     outcomes = {}
     for profile in (OVS_3_1, OVS_3_5):

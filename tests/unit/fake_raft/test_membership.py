@@ -1,4 +1,4 @@
-"""Tests for ``cluster/kick`` and ``cluster/leave`` in each OVS release (see docs/internals/facts.md)."""
+"""Tests for ``cluster/kick`` and ``cluster/leave`` in each OVS release (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

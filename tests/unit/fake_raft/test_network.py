@@ -1,4 +1,4 @@
-"""Tests for the virtual clock and network: ordering, resets, partitions and delays (see docs/internals/facts.md)."""
+"""Tests for the virtual clock and network: ordering, resets, partitions and delays (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

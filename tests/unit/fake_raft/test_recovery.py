@@ -1,4 +1,4 @@
-"""Tests for crashes, power loss and the known ways to lose acknowledged writes (see docs/internals/facts.md)."""
+"""Tests for crashes, power loss and the known ways to lose acknowledged writes (see fake_raft/README.md)."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_start_refuses_file_truncated_below_commit_index() -> None:
 
 
 def start_overlapping_change(profile: Profile, seed: int) -> Cluster:
-    """Set up case O1 (see docs/internals/facts.md): s1 is partitioned from s2 to s4 while its addition of s5 is
+    """Set up case O1 (see fake_raft/README.md): s1 is partitioned from s2 to s4 while its addition of s5 is
     uncommitted.
     """
     cluster = Cluster(profile, SeededChoices(seed, ("election jitter",)), timer=2000).form(4)

@@ -1,4 +1,4 @@
-"""Tests for replication, commits, configuration entries, snapshots and client writes (see docs/internals/facts.md)."""
+"""Tests for replication, commits, configuration entries, snapshots and client writes (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -154,7 +154,7 @@ def overlapping_membership_changes() -> Files:
 
 
 def leaders_with_disjoint_quorums() -> Files:
-    """Let two leaders each remove a different server of four, which OVSDB permits (docs/internals/facts.md)."""
+    """Let two leaders each remove a different server of four, which OVSDB permits (fake_raft/README.md)."""
     files = build_healthy_history()
     files.write(B, EntryAppended(7, 2, None, servers(B, C, D, E)))
     for sid in (C, D):

@@ -1,4 +1,4 @@
-"""Check that the start scripts of the kind lab and of fake_kube agree (see docs/internals/kube-ovn-scripts.md).
+"""Check that the start scripts of the kind lab and of fake_kube agree (see fake_kube/README.md).
 
 Each action in ``decisions.sh`` is replaced by a stub that sends a request to the test. The test responds to both
 scripts from identical fake hosts, and expects the same requests in the same order.

@@ -1,4 +1,4 @@
-"""Conformance cases for joining a cluster (see docs/internals/facts.md)."""
+"""Conformance cases for joining a cluster (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conformance cases for ``cluster/kick`` and ``cluster/leave`` (see docs/internals/facts.md)."""
+"""Conformance cases for ``cluster/kick`` and ``cluster/leave`` (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A case in which overlapping membership changes lose acknowledged writes (see docs/internals/facts.md)."""
+"""A case in which overlapping membership changes lose acknowledged writes (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conformance cases for full, one-way and partial network partitions (see docs/internals/facts.md)."""
+"""Conformance cases for full, one-way and partial network partitions (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conformance cases for restarts, stale or empty files, and a second bootstrap (see docs/internals/facts.md)."""
+"""Conformance cases for restarts, stale or empty files, and a second bootstrap (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conformance cases that reproduce statuses captured from real servers (see docs/internals/facts.md)."""
+"""Conformance cases that reproduce statuses captured from real servers (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

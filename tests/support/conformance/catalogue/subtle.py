@@ -1,4 +1,4 @@
-"""Cases for the subtle behaviors in ``labels.py`` that no other case covers (see docs/internals/facts.md)."""
+"""Cases for the subtle behaviors in ``labels.py`` that no other case covers (see fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Conformance cases based on OVS's own cluster tests, as far as external operations can reproduce them.
 
-Each case's source gives line numbers in OVS's tests/ovsdb-cluster.at (see docs/internals/facts.md).
+Each case's source gives line numbers in OVS's tests/ovsdb-cluster.at.
 """
 
 from __future__ import annotations

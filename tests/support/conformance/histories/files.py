@@ -1,4 +1,4 @@
-"""Parse a real clustered OVSDB file into fake_raft records (see ovsdb(5) and docs/internals/facts.md)."""
+"""Parse a real clustered OVSDB file into fake_raft records (see ovsdb(5) and fake_raft/README.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conformance cases that run on both fake_kube and a real cluster (see docs/internals/facts.md).
+"""Conformance cases that run on both fake_kube and a real cluster (see fake_kube/README.md).
 
 Each case returns its observations as plain values, which must be equal on both backends. If a value is random or
 depends on timing, the case returns only whether it is in the expected range. The exception is the order of deletions:

@@ -1,4 +1,4 @@
-"""Kubernetes conformance cases for node failure, node recovery and kubelet restarts (see docs/internals/facts.md).
+"""Kubernetes conformance cases for node failure, node recovery and kubelet restarts (see fake_kube/README.md).
 
 The faults target node D, which does not run etcd, so the control plane is unaffected.
 """

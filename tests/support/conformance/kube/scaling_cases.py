@@ -1,4 +1,4 @@
-"""Kubernetes conformance cases for rollbacks, scaling during a rollout, and surge (see docs/internals/facts.md)."""
+"""Kubernetes conformance cases for rollbacks, scaling during a rollout, and surge (see fake_kube/README.md)."""
 
 from __future__ import annotations
 

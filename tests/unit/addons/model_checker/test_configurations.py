@@ -141,7 +141,7 @@ def test_strict_quorum_check_alone_does_not_prevent_violation() -> None:
 
 
 def test_removing_live_member_while_another_is_down_loses_quorum() -> None:
-    """Two of three servers still run, yet quorum is lost. etcd prevents this (see docs/internals/facts.md)."""
+    """Two of three servers still run, yet quorum is lost (see fake_raft/README.md). etcd prevents this."""
     bounds = Bounds(members=3, spares=1, terms=2, changes=2, entries=4, crashes=1)
     result = expect_violation(OVSDB, bounds, (Property.QUORUM_KEPT,))
     assert [action.kind for action in result.actions] == [MoveKind.ELECT, MoveKind.CRASH, MoveKind.CHANGE]

@@ -1,4 +1,4 @@
-"""Fixed scripts that confirm the behavior of Kubernetes on which ovnswap's steps rely (see docs/internals/facts.md).
+"""Fixed scripts that confirm the behavior of Kubernetes on which ovnswap's steps rely (see fake_kube/README.md).
 
 Each case yields actions, and asserts on the state that follows them.
 """

@@ -87,7 +87,7 @@ class _Generator:
     def _change_node(self) -> Action:
         shape = self._history.shape
         names = ["lose_node", "lose_node", "lose_node", "cordon", "unlabel"]
-        # Older controllers also surge onto a deleted node, which is a known difference (see docs/internals/facts.md).
+        # Older controllers also surge onto a deleted node, which is a known difference (see fake_kube/README.md).
         if self._version >= (1, 29) or shape.kind == "Deployment" or not shape.surge:
             names += ["delete_node", "delete_node"]
         fault = Action(self.rng.choice(names), self.rng.choice(shape.nodes))
