@@ -14,8 +14,7 @@ early too. The back-off starts after one attempt at each address, and doubles fr
 no procedure can control which successor OVSDB chooses.
 
 ``harness.runner.start_guard`` applies these rules before each step and at each poll, so a stall lasts longer if exec
-is slow. ``harness.procedures.steps.leadership`` applies them before a member stops. If that member is a leader, it
-also hands ovn-northd's lock to a pod that lists the new node (see ``harness.cluster._northd_lock``).
+is slow. ``harness.procedures.steps.leadership`` applies them before a member stops.
 
 OVS 3.1 before 3.1.5 always chooses the same successor, so leadership can alternate between the old node and the next
 member to restart. The runner then moves it once that member has stopped. If the member's new pod starts first, it can
@@ -24,6 +23,40 @@ exit once.
 Another order of steps cannot replace the transfers. To list every live member in every new pod, a removal would have
 to kick first, which loses quorum with three members. ``bench/nb_leader.py`` compares both designs, and
 ``bench/nb_to_sb.py`` measures the time from nb to sb on real servers.
+
+Transfers that can restart the leader
+-------------------------------------
+
+On some Kube-OVN releases, a leadership transfer can end the former leader's container. Every route then follows these
+rules, also if the release is unknown:
+
+- The leaders move before a member stops, and only if quorum would survive the loss of the former leader.
+- A node transfers both of its databases together, so that neither needs an election if the container exits. If
+  OVN_VERSION_COMPATIBILITY is set and the pod does not list every member, nb moves first and alone, so that the
+  container can restart.
+- No other member stops for at least 6 s, and then only after a health check. ``apply`` and ``plan.sh`` also wait until
+  the leader checker has updated the pod's leader labels.
+
+A transfer is made without that protection only if the cluster cannot recover otherwise. That is the case if a pod
+cannot start because it lacks the leader of nb, a repaired member cannot find the leaders, or a stopping run leaves the
+clients without a leader. A replacement in a cluster of two members can also need such a transfer.
+
+Lock transfers
+--------------
+
+While the pods have different lists, ``apply`` and ``plan.sh`` also move ovn-northd's lock to a connected instance:
+
+- Before nb moves on its own, the lock goes to an instance that lists every member.
+- After each leadership transfer, it goes to an instance that lists both leaders.
+- Before a pod stops, it goes to an instance that lists both leaders and runs in another pod. The run waits up to 45 s
+  for such an instance to reconnect.
+
+To move the lock, they run ``ovn-appctl -t ovn-northd pause`` and ``resume`` in each other pod, in a single exec. Those
+instances move to the end of the lock's queue and remain on standby. ``guide`` shows these commands before a leader
+restarts in a replacement or an addition. The printed commands include them only where a leadership transfer can restart
+the leader.
+
+A lock transfer is not a step, so saved plans get it too. If it fails, the run continues without it.
 """
 
 from __future__ import annotations

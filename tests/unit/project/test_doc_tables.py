@@ -93,7 +93,7 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/properties.md", "table"): format_properties,
     ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
     ("docs/reference/safety-rules.md", "routes"): format_rule_enforcement,
-    ("docs/explanation/plan-order.md", "orders"): format_orders,
+    ("bench/results.md", "orders"): format_orders,
     ("docs/reference/steps.md", "arguments"): api_reference.format_argument_forms,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
     ("docs/reference/cluster-view.md", "classes"): api_reference.format_cluster_view,
@@ -115,7 +115,7 @@ def test_generated_table_matches_code(name: str, marker: str) -> None:
 
 
 def test_every_marked_table_has_generator() -> None:
-    pages = [*(ROOT / "docs").rglob("*.md"), *(ROOT / "harness").rglob("*.md")]
+    pages = [*(ROOT / "docs").rglob("*.md"), *(ROOT / "harness").rglob("*.md"), ROOT / "bench" / "results.md"]
     markers = {
         (str(page.relative_to(ROOT)), marker)
         for page in pages
