@@ -1,6 +1,6 @@
 """Format a cluster's status in the Prometheus text exposition format.
 
-docs/how-to/monitor.md documents the metrics. Their names and labels are a public interface, like the JSON keys.
+examples/monitoring/README.md defines the metrics. Their names and labels are a public interface, like the JSON keys.
 """
 
 from __future__ import annotations

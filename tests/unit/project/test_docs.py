@@ -21,7 +21,13 @@ REFERENCE = ROOT / "docs" / "reference" / "commands.md"
 LINKS = re.compile(r"\]\((?!http)([^)#]+)")
 CODE_BLOCKS = re.compile(r"(?ms)^```\w*\n(.*?)^```")
 DOCS = ROOT / "docs"
-SOURCE_READMES = ("[a-z]*/README.md", "bench/results.md", "scenarios/corpus/README.md", "tests/*/*/README.md")
+SOURCE_READMES = (
+    "[a-z]*/README.md",
+    "bench/results.md",
+    "examples/*/README.md",
+    "scenarios/corpus/README.md",
+    "tests/*/*/README.md",
+)
 PAGES = sorted({README, *DOCS.rglob("*.md"), *(page for pattern in SOURCE_READMES for page in ROOT.glob(pattern))})
 
 
