@@ -21,8 +21,26 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
     """Make a procedure survive interruptions and node failures, without code for resuming.
 
     The function's plan is used if the cluster is healthy and the members, labels and addresses are still unchanged.
-    Otherwise, the guarded procedure changes the members, and the function's own steps are inserted into its plan. That
-    plan has a ``HANDOVER`` warning.
+    Otherwise, the guarded procedure changes the members, and the function's own steps are inserted into its plan. This
+    is called a takeover, and its plan has a ``HANDOVER`` warning.
+
+    - The guarded procedure does the membership steps in its own order. These are the steps for ovn-central's label,
+      replicas, address lists, rollout, kicks and database files. It also backs up the databases.
+    - The function's remaining steps run too, each after the changes that precede it in the function's plan. The guarded
+      order can delay such a step. The old node is drained or deleted at the end. The function's preflight checks still
+      apply.
+    - Before the function's last membership step, pauses, extra backups and steps that can stop a member are skipped,
+      because they depend on its order. The warning names them.
+
+    If the old node's Node was deleted, the function receives its address instead of its name.
+
+    A function without this decorator must handle each state itself. It gets a takeover only if the members are already
+    final, and only its last steps are left. Such a function should follow these rules:
+
+    - Compute the final addresses from ``view.node_ips``.
+    - Completed steps may stay in the plan, because the runner skips them.
+    - Use ``Remove`` instead of ``Kick``, which fails if the server is no longer a member.
+    - After a fault, the function may raise ``Refused``. The gate accepts that if both databases have quorum.
     """
     verb = infer_verb(function.__name__)
     if not verb:
