@@ -176,8 +176,8 @@ def image_has_integrity_check(image: str, *, default: bool) -> bool:
 def kube_ovn_profile(release: str) -> KubeOvnProfile:
     """Return the behavior of a Kube-OVN release such as ``v1.13.15``, or of the development branch (``master``).
 
-    Raise ValueError unless the release is between 1.10 and 1.20. fake_kube/README.md lists the
-    differences and their sources.
+    Raise ValueError unless the release is between 1.10 and 1.20. fake_kube/README.md lists the differences and their
+    sources.
     """
     master = release == MASTER_BRANCH
     match = _RELEASE_PATTERN.fullmatch(release)

@@ -4,8 +4,8 @@
 the waiting for requests that have a timeout. Addresses are plain IPs as in NODE_IPS, ``db`` is ``"nb"`` or ``"sb"``,
 and times are in seconds.
 
-Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8). fake_kube/README.md describes
-the script of each release.
+Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8). fake_kube/README.md describes the script of each
+release.
 
 These operations are not modeled:
 

@@ -5,7 +5,12 @@ seconds*, which are virtual in ``sim``, scaled in ``ovsdb`` and real in the othe
 ``wait`` and ``sleep``, and planned faults are injected during those calls.
 
 The protocols from :class:`FileChecks` to :class:`LabResources` declare optional methods. An executor may implement any
-subset of them.
+subset of them. A run continues without these methods, with the following effects:
+
+- Without ``compact_log``, a recovery reports that the members keep the bootstrap snapshot.
+- Without ``control_northd``, a run does not transfer ovn-northd's lock, so sb can stall for longer.
+- Without ``file_damage``, files count as unverified. A node may then not stop, and a pod restart in a plan issues a
+  Python warning.
 """
 
 from __future__ import annotations

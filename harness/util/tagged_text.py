@@ -6,6 +6,12 @@ dataclasses. The code that writes the message adds them, and the code that makes
 
 Tags survive copying and pickling. String operations and JSON drop them, so use :func:`keep_tags` when you derive one
 message from another, and do not expect tags on text that was read from a file.
+
+A formatted ``Violation`` has the object itself as its tag. A health problem or a violation also has a ``Symptom`` tag,
+with its kind and the nodes that it concerns. Control runs and partial healing compare these tags.
+
+One check reads a message on purpose: a procedure that stops because of a node that was left broken must name that node
+in its error. That error can come from a user's script, so it cannot have a tag.
 """
 
 from __future__ import annotations
