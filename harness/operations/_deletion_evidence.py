@@ -21,7 +21,7 @@ from harness.operations._served_cluster import (
     is_expected_to_serve,
 )
 from harness.procedures.steps._port_client import PortClient
-from harness.procedures.steps._port_comparison import read_owners
+from harness.procedures.steps._port_comparison import describe_denial, read_owners
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -61,7 +61,10 @@ class DeletionEvidenceReader:
         executor = self._executor
         client = PortClient(executor, leader[0])
         ports = client.read_all()
-        match = match_ports(ports, read_owners(executor, INTERFACE_OWNERS))
+        owners = read_owners(executor, INTERFACE_OWNERS)
+        if owners.denied:  # A port that is missing for an unlisted owner would go unnoticed.
+            return f"ports NOT CHECKED: {describe_denial(owners.denied)}"
+        match = match_ports(ports, owners)
         candidates = match.missing if is_expected_to_serve(self._view, match) else ()
         if missing := confirm_missing(client, executor, ports, missing=candidates, sleep=executor.sleep):
             return describe_missing(missing)

@@ -11,13 +11,17 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
+from dataclasses import replace
+
 from harness.cluster import CENTRAL, Database, Versions
+from harness.cluster._port_owners import OwnerResource
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.kube import pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.steps._port_comparison import read_owners
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts, build_pod
 from tests.support.truth.faults import left_files
@@ -265,6 +269,17 @@ def test_dead_worker_may_be_deleted_only_if_nb_serves_cluster(start, pods, resul
     operators, ports = start(pods, spares=1)
     stop_node(ports.lab, D)
     assert check_deletion(operators, D) == result
+
+
+def test_dead_worker_may_not_be_deleted_if_pods_cannot_be_listed(start, monkeypatch):
+    operators, ports = start(spares=1)
+    stop_node(ports.lab, D)
+
+    def deny_pods(access, resources):
+        return replace(read_owners(access, set(resources) - {OwnerResource.PODS}), denied=[OwnerResource.PODS])
+
+    monkeypatch.setattr("harness.operations._deletion_evidence.read_owners", deny_pods)
+    assert check_deletion(operators, D) == (3, "refused")
 
 
 def test_dead_worker_may_not_be_deleted_while_ports_are_missing(start):
