@@ -33,6 +33,9 @@ jobs:
         uses: actions/setup-go@v7
         with: {go-version: stable, cache: false}
       - run: make nightly-${{ matrix.part }}
+      # The summary lists the failures of new states, which do not fail the job.
+      - if: always()
+        run: .venv/bin/python -m ci.summary .make/reports | sed 's/^/    /' >>"$GITHUB_STEP_SUMMARY"
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: "${{ matrix.part }}", path: .make/reports, include-hidden-files: true, if-no-files-found: ignore}
