@@ -13,9 +13,11 @@ import sys
 from collections import Counter
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from typing import Any
 
 from harness import executors
-from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster import CENTRAL, DATABASES, Database, Versions
+from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import OvnswapError
@@ -41,41 +43,71 @@ OTHER_EVENTS = ("bridge", "reboot", "disk was full", "delete pod", "unlabel", "k
 
 
 @dataclass(frozen=True)
-class Comparison:
-    """The answer for one random state, and the harm that the stop did. ``harm`` is "" if it did none."""
+class Effect:
+    """The consequences of a stop. Each description is "" if that problem did not occur."""
 
-    seed: int
-    state: str
-    is_allowed: bool
     harm: str
-    reason: str = ""
-    """The ID of the first check that refused the stop."""
+    """A loss of quorum, a stall without ovn-northd's back-off, or a member that did not start again."""
+    stall_with_backoff: str
+    lost_rows: frozenset[str]
 
 
-def compare(seed: int, *, with_backoff: bool = False) -> Comparison:
-    choice = random.Random(seed)
-    members = choice.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
-    spec = ClusterSpec(members=members, spares=1, versions=choice.choice((TODAY, EXAMPLE_VERSIONS)))
+@dataclass(frozen=True)
+class Comparison:
+    """The answer of ``check stop`` for one state, and the effect of the stop."""
+
+    reason: str
+    """The ID of the first check that refused the stop, or "" if the stop was allowed."""
+    effect: Effect
+
+    @property
+    def is_allowed(self) -> bool:
+        return not self.reason
+
+
+def choose_state(seed: int) -> dict[str, Any]:
+    """Return a random cluster, the events that disturb it, and the nodes to stop."""
+    rng = random.Random(seed)
+    members = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
+    versions = rng.choice((TODAY, EXAMPLE_VERSIONS))
+    names = ClusterSpec(members=members).node_names()[:members]
+    events = []
+    for _ in range(rng.choice((0, 1, 1, 1, 2, 2, 3))):
+        kind = rng.choice((*(fault.value for fault in NODE_FAULTS), *OTHER_EVENTS))
+        node, other = rng.choice(names), rng.choice(names)
+        events.append({"kind": kind, "node": node, "other": other, "pause": rng.choice((3, 8, 15, 30, 70, 200))})
+    return {
+        "members": members,
+        "versions": {"kubernetes": versions.kubernetes, "kube_ovn": versions.kube_ovn, "ovs": versions.ovs},
+        "events": events,
+        "stop": rng.sample(names, 2 if members > 1 and rng.random() < 0.15 else 1),
+    }
+
+
+def describe_state(state: dict[str, Any]) -> str:
+    events = "; ".join(f"{event['kind']} {event['node']}, {event['pause']} s" for event in state["events"])
+    return f"{state['members']} members; {events or 'healthy'}; stop {', '.join(state['stop'])}"
+
+
+def compare(state: dict[str, Any], *, seed: int) -> Comparison:
+    """Run ``check stop`` in ``state``, then stop the nodes whatever it answers. ``seed`` selects the schedule."""
+    stored = state["versions"]
+    versions = Versions(tuple(stored["kubernetes"]), stored["kube_ovn"], stored["ovs"])
+    spec = ClusterSpec(members=state["members"], spares=1, versions=versions)
     with closing(executors.create("sim", spec, Tape(seed=seed))) as lab:
-        names = list(spec.node_names()[:members])
         lab.client().start()
         lab.sleep(5)
-        events = []
-        for _ in range(choice.choice((0, 1, 1, 1, 2, 2, 3))):
-            event, node = choice.choice((*NODE_FAULTS, *OTHER_EVENTS)), choice.choice(names)
+        for event in state["events"]:
             with suppress(OvnswapError):  # An earlier event may have made this one impossible.
-                _disturb(lab, event, node, choice.choice(names))
-            lab.sleep(pause := choice.choice((3, 8, 15, 30, 70, 200)))
-            events.append(f"{getattr(event, 'value', event)} {node}, {pause} s")
-        stopping = choice.sample(names, 2 if members > 1 and choice.random() < 0.15 else 1)
-        reason = next((check.id for check in check_live_stop(lab, stopping) if check.verdict == "refused"), "")
-        state = f"{members} members; {'; '.join(events) or 'healthy'}; stop {', '.join(stopping)}"
-        return Comparison(seed, state, not reason, _stop_and_find_harm(lab, stopping, with_backoff), reason)
+                _disturb(lab, event["kind"], event["node"], other=event["other"])
+            lab.sleep(event["pause"])
+        reason = next((check.id for check in check_live_stop(lab, state["stop"]) if check.verdict == "refused"), "")
+        return Comparison(reason, _reboot(lab, state["stop"]))
 
 
-def _disturb(lab, event, node: str, other: str) -> None:
-    if isinstance(event, FaultKind):
-        lab.inject(Fault(event, (node,)))
+def _disturb(lab, event: str, node: str, *, other: str) -> None:
+    if event not in OTHER_EVENTS:
+        lab.inject(Fault(FaultKind(event), (node,)))
     elif event == "bridge" and other != node:
         lab.inject(Fault(FaultKind.BRIDGE, (node, other)))
     elif event in ("reboot", "disk was full"):
@@ -101,29 +133,45 @@ def _disturb(lab, event, node: str, other: str) -> None:
         lab.scale(CENTRAL, lab.spec.members - 1)
 
 
-def _stop_and_find_harm(lab, stopping: list[str], with_backoff: bool) -> str:
-    """Reboot the nodes, and return what went wrong, or "" if quorum held and the running members came back."""
+def _reboot(lab, stopping: list[str]) -> Effect:
     machines = [machine for name in stopping if _has_active_server(machine := lab.machines.hosts[name])]
     servers = [(machine, db, machine.disks[db].header.sid) for machine in machines for db in machine.disks]
     oracle, started = FileOracle(lab), lab.now()
+    lost_before = _find_lost_rows(oracle, lab.client().history())
     lab.inject(Fault(FaultKind.NODE_DOWN, tuple(stopping)))
     lab.sleep(DOWNTIME)
     history = lab.client().stop()
-    if not with_backoff:
-        history = history.without_backoff()
+    del lab.sleep  # The oracle's clock is slow, and is no longer needed.
     if oracle.seconds_without_quorum:
-        return f"no quorum for {oracle.seconds_without_quorum:.0f} s"
+        harm = f"no quorum for {oracle.seconds_without_quorum:.0f} s"
+    else:
+        harm = _describe_stall(history.without_backoff(), since=started)
+    if not harm:
+        lab.inject(Fault(FaultKind.NODE_UP, tuple(stopping)))
+        has_all_files = len(servers) == len(machines) * len(DATABASES)
+        if not (has_all_files and _wait_for_servers(lab, servers)):
+            harm = "a member did not start again from its files"
+    return Effect(harm, _describe_stall(history, since=started), _find_lost_rows(oracle, history) - lost_before)
+
+
+def _describe_stall(history: History, *, since: float) -> str:
     for database in DATABASES:
-        stall = max(end - max(start, started) for start, end in history.gaps(database))
+        stall = max(end - max(start, since) for start, end in history.gaps(database))
         if stall > MAX_STALL:
             return f"{database} stalled for {stall:.0f} s"
-    del lab.sleep  # The oracle's clock is slow, and is no longer needed.
-    lab.inject(Fault(FaultKind.NODE_UP, tuple(stopping)))
+    return ""
+
+
+def _find_lost_rows(oracle: FileOracle, history: History) -> frozenset[str]:
+    return frozenset(f"{db}: {row}" for db in DATABASES for row in oracle.find_lost_rows(db, history.acknowledged(db)))
+
+
+def _wait_for_servers(lab, servers) -> bool:
     for _ in range(round(RETURN_TIME / 30)):
         lab.sleep(30)
-        if len(servers) == len(machines) * len(DATABASES) and all(_is_running(*server) for server in servers):
-            return ""
-    return "a member did not start again from its files"
+        if all(_is_running(*server) for server in servers):
+            return True
+    return False
 
 
 def _has_active_server(machine) -> bool:
@@ -144,14 +192,18 @@ def main() -> int:
     options = parser.parse_args()
     totals, reasons = Counter(), Counter()
     for seed in range(options.first, options.first + options.count):
-        result = compare(seed, with_backoff=options.with_backoff)
+        state = choose_state(seed)
+        result = compare(state, seed=seed)
+        harm = result.effect.harm
+        if options.with_backoff and not harm:
+            harm = result.effect.stall_with_backoff
         kind = {(True, True): "wrong yes", (True, False): "right yes", (False, True): "right no"}.get(
-            (result.is_allowed, bool(result.harm)), "unnecessary no"
+            (result.is_allowed, bool(harm)), "unnecessary no"
         )
         totals[kind] += 1
         reasons[result.reason] += kind == "unnecessary no"
         if kind == "wrong yes" or (options.v and kind == "unnecessary no"):
-            print(f"{kind}: seed {seed}: {result.state}: {result.harm or 'no harm'}", flush=True)
+            print(f"{kind}: seed {seed}: {describe_state(state)}: {harm or 'no harm'}", flush=True)
     print(dict(totals))
     print("unnecessary refusals by reason:", dict((+reasons).most_common()))
     return int(totals["wrong yes"] > 0)

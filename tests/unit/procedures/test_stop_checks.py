@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import re
 from contextlib import closing
 from dataclasses import replace
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster._acceptance import FILE_NOT_VERIFIED, Acceptance
@@ -23,8 +23,8 @@ from harness.procedures._stop_checks import check_deletion, is_allowed
 from harness.report._stop_verdict import format_stop_verdict
 from tests.support.cli import TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
-from tests.support.maintenance.truth import compare
-from tests.support.truth.seeds import shift_by_seed
+from tests.support.known_failures import KnownFailure, stored_cases
+from tests.support.maintenance.truth import Comparison, choose_state, compare, describe_state
 
 A, B, C, D, E = ClusterSpec(members=5).node_names()
 
@@ -138,15 +138,8 @@ def test_stop_is_refused_if_another_member_was_kicked_from_one_database(create_l
     "seed", [3182, 4199, 4774], ids=["rejoins without data", "full disk", "only the label is left"]
 )
 def test_stop_is_refused_if_member_looks_harmless(seed: int) -> None:
-    result = compare(seed)
-    assert (result.is_allowed, bool(result.harm)) == (False, True), result
-
-
-@pytest.mark.slow
-def test_allowed_stop_keeps_quorum_if_another_of_five_members_restarts() -> None:
-    result = compare(20078)
-    assert (result.is_allowed, result.harm) == (True, ""), result
-    assert compare(20078, with_backoff=True).harm, "ovn-northd must reconnect slowly in this state"
+    result = compare(choose_state(seed), seed=seed)
+    assert (result.is_allowed, bool(result.effect.harm)) == (False, True), result
 
 
 def test_node_without_member_may_stop_during_outage(create_lab) -> None:
@@ -205,14 +198,31 @@ def test_stop_rejects_bad_arguments(arguments) -> None:
     assert ovnswap(*arguments).exit_code == ExitCode.USAGE
 
 
+def evaluate_allowed_stop(result: Comparison) -> list[str]:
+    """Assert that an allowed stop is harmless without ovn-northd's back-off. Return the stalls that include it."""
+    if not result.is_allowed:
+        return []
+    assert not result.effect.lost_rows
+    assert not result.effect.harm
+    stall = result.effect.stall_with_backoff
+    return [f"the stop was allowed, but {stall} including the back-off"] if stall else []
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("batch", range(20 if os.environ.get("OVN_SAMPLE") == "all" else 1))
-def test_check_stop_never_allows_harmful_stop_in_random_states(batch: int, pytestconfig: pytest.Config) -> None:
-    results = [compare(seed) for seed in shift_by_seed(range(100 * batch, 100 * batch + 100), pytestconfig)]
-    assert [result for result in results if result.is_allowed and result.harm] == []
-    # These bounds only show that the batch is not vacuous. They are low enough for every seed.
-    assert sum(result.is_allowed for result in results) >= 5
-    assert sum(bool(result.harm) for result in results) >= 5
+@pytest.mark.search("check-stop", sample=100, new=2000, at_least={"allowed": 0.15, "harmful": 0.4})
+def test_check_stop_never_allows_harmful_stop_in_random_states(search: SearchCase) -> None:
+    state = search.keep("cluster", lambda: choose_state(search.seed))
+    print(describe_state(state))
+    result = compare(state, seed=search.seed)
+    search.count(allowed=result.is_allowed, harmful=result.effect.harm)
+    stalls = evaluate_allowed_stop(result)
+    search.expect(not stalls, "".join(stalls))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("failure", stored_cases("check-stop"))
+def test_check_stop_refuses_stop_that_stalls_writes_over_30_seconds_including_backoff(failure: KnownFailure) -> None:
+    failure.raise_if_reproduced(evaluate_allowed_stop(compare(failure.state, seed=failure.state["seed"])))
 
 
 def test_stop_verdict_is_conditional_if_logged_error_has_unknown_age() -> None:
