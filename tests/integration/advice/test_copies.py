@@ -6,11 +6,11 @@ most rows, and a recovery must start from it.
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.database_copy import reason_to_keep_files
@@ -22,15 +22,6 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup, ClearFiles, FoundCluster, SetAside
 from tests.support.truth.random_choices import RandomChoices
-from tests.support.truth.seeds import shift_by_seed
-
-DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 30, 2_000, 100
-
-
-def seed_ranges() -> list[range]:
-    if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(DEFAULT_SEEDS)]
-    return [range(first, first + SEEDS_PER_CASE) for first in range(0, NIGHTLY_SEEDS, SEEDS_PER_CASE)]
 
 
 def apply_random_event(lab, draw: RandomChoices) -> str:
@@ -104,44 +95,46 @@ def describe_data_loss(
     return f"{lost[0]} has more rows than {pair[0]}" if lost else ""
 
 
-@pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_plans_never_discard_most_complete_copy(numbers: range, pytestconfig: pytest.Config) -> None:
-    assert_plans_keep_most_complete_copy(shift_by_seed(numbers, pytestconfig))
+@pytest.mark.search("copies", sample=30, new=2000, at_least={"allowed": 0.6})
+def test_plans_never_discard_most_complete_copy(search: SearchCase) -> None:
+    losses, allowed = evaluate_plans(RandomChoices(search.seed, search))
+    search.count(allowed=allowed)
+    assert not losses, "\n".join(losses)
 
 
 @pytest.mark.parametrize("number", [591, 30160, 51081, 551093700231, 551093701567])
 def test_plans_keep_most_complete_copy_for_seeds_that_once_failed(number: int) -> None:
-    assert_plans_keep_most_complete_copy(range(number, number + 1))
+    losses, allowed = evaluate_plans(RandomChoices(number))
+    assert not losses, "\n".join(losses)
+    assert allowed
 
 
-def assert_plans_keep_most_complete_copy(numbers: range) -> None:
-    failures, allowed = [], 0
-    for number in numbers:
-        draw = RandomChoices(number)
-        with closing(executors.create("sim", ClusterSpec(members=3, spares=1))) as lab:
-            events = []
-            for _ in range(draw.number("events", 3, 7)):
-                client = lab.client()
-                client.start()
-                lab.sleep(10.0)
-                client.stop()
-                events.append(apply_random_event(lab, draw))
-                lab.sleep(draw.choice("pause", (5.0, 40.0, 200.0)))
-            view = lab.view()
-            rows = {node.name: rows_on(lab, node.name) for node in view.nodes}
-            *members, spare = lab.spec.node_names()
-            down = tuple(node.name for node in view.nodes if not node.ready)
-            requests = [
-                PlanRequest("guarded", verb, node, "", True) for node in members for verb in ("repair", "remove", "add")
-            ]
-            requests += [PlanRequest("guarded", "replace", node, spare, True) for node in members]
-            for request in (*requests, PlanRequest("guarded", "recover", "", gone=down)):
-                try:
-                    plan = build_plan(request, view, lab.files)
-                except OvnswapError:
-                    continue
-                allowed += not plan.refusals
-                if why := describe_data_loss(lab, view, rows, request, plan):
-                    failures.append(f"{number}: {request.subject}: {why}; {'; '.join(events)}")
-    assert not failures, "\n".join(failures)
-    assert allowed >= len(numbers)
+def evaluate_plans(draw: RandomChoices) -> tuple[list[str], int]:
+    """Make the copies diverge and build every plan. Return the losses of data, and the number of allowed plans."""
+    losses, allowed = [], 0
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1))) as lab:
+        events = []
+        for _ in range(draw.number("events", 3, 7)):
+            client = lab.client()
+            client.start()
+            lab.sleep(10.0)
+            client.stop()
+            events.append(apply_random_event(lab, draw))
+            lab.sleep(draw.choice("pause", (5.0, 40.0, 200.0)))
+        view = lab.view()
+        rows = {node.name: rows_on(lab, node.name) for node in view.nodes}
+        *members, spare = lab.spec.node_names()
+        down = tuple(node.name for node in view.nodes if not node.ready)
+        requests = [
+            PlanRequest("guarded", verb, node, "", True) for node in members for verb in ("repair", "remove", "add")
+        ]
+        requests += [PlanRequest("guarded", "replace", node, spare, True) for node in members]
+        for request in (*requests, PlanRequest("guarded", "recover", "", gone=down)):
+            try:
+                plan = build_plan(request, view, lab.files)
+            except OvnswapError:
+                continue
+            allowed += not plan.refusals
+            if why := describe_data_loss(lab, view, rows, request, plan):
+                losses.append(f"{request.subject}: {why}; {'; '.join(events)}")
+    return losses, allowed

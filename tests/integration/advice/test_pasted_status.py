@@ -1,49 +1,42 @@
 """Compare ovnswap's findings and plans for pasted output with the true state of random clusters.
 
-``make nightly`` uses 2,000 situations, which depend on ``SEED``. To inspect one situation, run
+A new state is the situation whose number is its seed. To inspect it, run
 ``python -m tests.support.truth show NUMBER``.
 """
 
 from __future__ import annotations
 
-import os
 import re
 
 import pytest
 
+from ci.searches.state import SearchCase
 from fake_kube import leader_checker
 from harness.addons.pasted.reader import Text, read_cluster
+from harness.cluster.preflight import REFUSED
 from harness.errors import BadInput
 from harness.procedures import diagnosis
-from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
+from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.paths import ROOT
 from tests.support.truth.answers import evaluate_situation
 from tests.support.truth.console import run_command
-from tests.support.truth.seeds import shift_by_seed
 from tests.support.truth.situations import situation
-from tests.support.truth.table import Table, result, results
-
-DEFAULT_SEEDS, NIGHTLY_SEEDS, SEEDS_PER_CASE = 60, 2_000, 250
+from tests.support.truth.table import describe_mistakes, result, result_columns, summarize
 
 
-def seed_ranges() -> list[range]:
-    """Return the seeds for each test case. The nightly run is split so that each case fits within the timeout."""
-    if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(DEFAULT_SEEDS)]
-    return [range(first, first + SEEDS_PER_CASE) for first in range(0, NIGHTLY_SEEDS, SEEDS_PER_CASE)]
-
-
-@pytest.mark.parametrize("numbers", seed_ranges(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
-def test_findings_and_plans_for_pasted_output_match_true_state(numbers: range, pytestconfig: pytest.Config) -> None:
-    table, rejections = Table(), []
-    for summary in results(shift_by_seed(numbers, pytestconfig), 1):
-        table.add(summary)
-        if summary.unread and not summary.asks:
-            rejections.append(f"{summary.form}: {summary.unread}")
-    report = "\n".join([*table.lines(), *table.mistakes])
-    assert not table.count("allowed wrongly", "allowed and stuck", "error", "missed"), report
-    assert not find_unlisted("pasted", rejections), report
-    assert table.count("reported"), report
+@pytest.mark.search("pasted-status", sample=60, new=2000, at_least={"reported": 0.4, "allowed": 0.15})
+def test_findings_and_plans_for_pasted_output_match_true_state(search: SearchCase) -> None:
+    evaluation = evaluate_situation(search.seed, search=search)
+    summary = summarize(evaluation)
+    columns, mistakes = result_columns(summary), describe_mistakes(summary)
+    search.count(reported="reported" in columns, allowed=evaluation.verdict == "allowed")
+    assert "allowed wrongly" not in columns, mistakes
+    # A missed problem is a false "safe", unless another finding already blocks all work.
+    is_blocked = any(check.verdict == REFUSED for check in evaluation.findings)
+    assert is_blocked or "missed" not in columns, mistakes
+    search.expect(
+        {"missed", "false", "rejected", "refused without cause", "allowed and stuck"}.isdisjoint(columns), mistakes
+    )
 
 
 @pytest.mark.parametrize("failure", stored_cases("pasted"))

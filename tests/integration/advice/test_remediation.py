@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
@@ -22,33 +23,33 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import PlanOperator, measure_damage
 from tests.support.truth.remediation import RemediationOperator
-from tests.support.truth.seeds import shift_number
-from tests.support.truth.situations import situation
+from tests.support.truth.situations import Situation, situation
 
 
-@pytest.mark.sampled("mending", 16)
-@pytest.mark.parametrize("number", range(1, 17))
-@pytest.mark.parametrize("kind", CONDITIONS)
-def test_remediations_fix_each_injected_condition(kind: str, number: int, pytestconfig: pytest.Config) -> None:
-    assert_remediations_fix(kind, shift_number(number, pytestconfig))
+@pytest.mark.search("remediation", sample=18, new=288, at_least={"remediated": 0.55})
+def test_remediations_fix_each_injected_condition(search: SearchCase) -> None:
+    kind = search.cycle("condition", list(CONDITIONS))
+    actions, unfixed = apply_remediations(situation(search.seed, kind, search=search))
+    search.count(remediated=actions)
+    search.expect(not unfixed, "\n".join([*actions, f"{kind}: {unfixed}"]))
 
 
-def assert_remediations_fix(kind: str, number: int) -> None:
-    current = situation(number, kind)
+def apply_remediations(current: Situation) -> tuple[list[str], str]:
+    """Follow the advice and assert that it causes no damage. Return the actions, and the problems that remain."""
     operator = RemediationOperator(current.lab)
     loses_writes = any(problem.loses_writes for problem in current.wrong)
     broken, stopped = measure_damage(current.lab, operator.work, loses_writes=loses_writes)
-    details = "\n".join([*operator.done, stopped, *(f"{check.id}: {check.seen}" for check in operator.left)])
-    assert not stopped, details
-    assert not operator.left, details
+    unfixed = "; ".join(filter(None, [stopped, *(f"{check.id}: {check.seen}" for check in operator.left)]))
     expected = operator.stalls or any(problem.has_broad_effects for problem in current.wrong)
-    assert expected or not broken, f"{broken}\n{details}"
+    assert expected or not broken, "\n".join([*broken, *operator.done, unfixed])
+    return operator.done, unfixed
 
 
 @pytest.mark.slow
 def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> None:
     """The release needs a restart of kube-ovn-controller, and one of its pods is on the node that is replaced."""
-    assert_remediations_fix("dead node", 15)
+    actions, unfixed = apply_remediations(situation(15, "dead node"))
+    assert not unfixed, actions
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from ci.searches.state import SearchCase
 from harness.addons.pasted.reader import KnownCluster, read_cluster
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
@@ -51,11 +52,14 @@ class Evaluation:
     """The result of running the plan, or None if it was not run."""
 
 
-def evaluate_situation(number: int, kind: str = "", *, plain: bool = False, run_plan: bool = True) -> Evaluation:
+def evaluate_situation(
+    number: int, kind: str = "", *, plain: bool = False, run_plan: bool = True, search: SearchCase | None = None
+) -> Evaluation:
     """Generate a situation and evaluate ovnswap's response. If ``run_plan`` is set, also run a plan that is allowed."""
-    current = situation(number, kind, capture_random_outputs)
+    current = situation(number, kind, capture_random_outputs, search=search)
     pasted = paste(current, plain=plain)
-    evaluation = Evaluation(current, pasted)
+    # Choose the request first, so that the choices of a state do not depend on whether ovnswap accepts the input.
+    evaluation = Evaluation(current, pasted, request=choose_request(current))
     try:
         evaluation.known = read_cluster(pasted.texts, namespace=pasted.namespace)
     except BadInput as error:
@@ -82,7 +86,7 @@ def _run_with_control(evaluation: Evaluation, number: int, kind: str) -> PlanRes
     )
     if not plan_result.broken:
         return plan_result
-    control = situation(number, kind, capture_random_outputs).lab
+    control = situation(number, kind, capture_random_outputs, search=current.draw.search).lab
     damage, _ = measure_damage(
         control, lambda: control.sleep(current.lab.now() - started), loses_writes=writes, dying=dying
     )
@@ -139,20 +143,27 @@ def is_justified(check: Check, problems: Iterable[ClusterProblem], evaluation: E
     return any(problem.has_broad_effects or _is_about(_text(check), problem) for problem in problems)
 
 
-def evaluate_plan(evaluation: Evaluation) -> None:
-    current, known = evaluation.situation, evaluation.known
-    assert known is not None
+def choose_request(current: Situation) -> PlanRequest:
     draw, member_names, free = current.draw, members(current.lab), spares(current.lab)
-    verb = draw.choice("verb", ("remove", "remove", "replace", "replace", "add") if free else ("remove",))
+    verbs = ("remove", "remove", "replace", "replace", "add") if free else ("remove",)
+    # After an interrupted change, the spare nodes depend on the order of the plan's steps.
+    verb = draw.choose_by_position("verb", verbs) if current.own else draw.choice("verb", verbs)
     affected = [
         name for problem in current.wrong for name in problem.nodes if current.lab.view().node(name) is not None
     ]
     affected_members = [name for name in affected if name in member_names]
-    node = draw.choice("about", affected_members if affected_members and draw.percent("mend", 50) else member_names)
+    targets_affected = draw.percent("affected node", 50, applies=bool(affected_members))
+    node = draw.choose_by_position("requested node", affected_members if targets_affected else member_names)
     if current.own and draw.percent("go on", 50):
         node, free = current.own[0], [*current.own[1:], *free]
-    request = PlanRequest("guarded", verb, free[0] if verb == "add" else node, free[0] if verb == "replace" else "")
-    evaluation.request = request
+    return PlanRequest("guarded", verb, free[0] if verb == "add" else node, free[0] if verb == "replace" else "")
+
+
+def evaluate_plan(evaluation: Evaluation) -> None:
+    current, known, request = evaluation.situation, evaluation.known, evaluation.request
+    assert known is not None
+    assert request is not None
+    member_names = members(current.lab)
     try:
         evaluation.plan = build_plan(request, known.view, (known.files or {}).get)
     except (NothingToDo, BadInput) as error:

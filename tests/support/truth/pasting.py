@@ -62,7 +62,7 @@ def _require_status(output: Output) -> Output:
 def capture_random_outputs(lab: Lab, draw: RandomChoices) -> Capture:
     """Capture the output of a random set of commands, in random order."""
     captured = outputs(lab, draw)
-    return Capture(lab.now(), tuple(draw.sample("order of outputs", captured, len(captured))))
+    return Capture(lab.now(), tuple(draw.shuffle("order of outputs", captured)))
 
 
 def outputs(lab: Lab, draw: RandomChoices) -> list[Output]:
@@ -108,7 +108,7 @@ def _statuses(lab: Lab, capturer: OutputCapturer, database: Database, draw: Rand
         return [_require_status(capturer.capture(f"kubectl ko {database} status", *shows))]
     if source == "follower":
         others = [node for node in nodes if node not in leaders]
-        return [capturer.query_server(database, draw.choice("follower", others or nodes))]
+        return [capturer.query_server(database, draw.choose_by_position("follower", others or nodes))]
     if source == "all" or not leaders:
         return [capturer.query_server(database, node) for node in nodes]
     return [capturer.query_server(database, leaders[0])]
@@ -163,20 +163,20 @@ def _combine_captures(situation: Situation, captures: Sequence[Capture], prompt:
     The captures either follow each other in one log, or are shuffled and have timestamps. They are shuffled without
     timestamps only if the cluster was healthy at first, and then only the server statuses are repeated.
     """
-    draw = RandomChoices(situation.number)
+    draw = RandomChoices(situation.number, situation.draw.search, prefix="combined ")
     if situation.kind != "healthy again" and not prompt and draw.percent("without times", 40):
         statuses = [output.text for output in captures[0].outputs if "Cluster ID:" in output.text]
-        return draw.sample("order", [*statuses, *_format_capture(captures[1], prompt)], 99), ", two captures"
+        return draw.shuffle("order", [*statuses, *_format_capture(captures[1], prompt)]), ", two captures"
     if prompt and draw.percent("in order", 60):
         return [
             "".join(text for capture in captures for text in _format_capture(capture, prompt))
         ], ", two consecutive captures"
     texts = []
-    for capture in draw.sample("order of looks", captures, 2):
+    for capture in draw.shuffle("order of looks", captures):
         date = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(START_TIME + capture.at))
         date_command = f"{prompt}date -u +%FT%TZ\n" if prompt else ""
         texts += [f"{date_command}{date}\n{text}" for text in _format_capture(capture, prompt)]
-    texts = ["".join(texts)] if prompt else draw.sample("order", texts, 99)
+    texts = ["".join(texts)] if prompt else draw.shuffle("order", texts)
     return texts, ", two captures with times"
 
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
+from ci.searches.state import SearchCase
 from harness.cluster import DATABASES, ClusterView, Database, Versions, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
@@ -122,23 +123,30 @@ EARLIER_CAPTURE_SEED = 10**9
 """The seed offset for the earlier capture, which keeps its random choices independent of the others."""
 
 
-def situation(number: int, kind: str = "", capture: Callable[[Lab, RandomChoices], Capture] | None = None) -> Situation:
+def situation(
+    number: int,
+    kind: str = "",
+    capture: Callable[[Lab, RandomChoices], Capture] | None = None,
+    *,
+    search: SearchCase | None = None,
+) -> Situation:
     """Return the situation for the seed ``number``. ``kind`` overrides the randomly selected kind.
 
     If ``capture`` is given, some situations use it for an earlier capture, before the fault or during a temporary
-    outage.
+    outage. With ``search``, the choices are part of its state.
     """
-    first = RandomChoices(EARLIER_CAPTURE_SEED + number)
+    draw = RandomChoices(number, search)
+    first = RandomChoices(EARLIER_CAPTURE_SEED + number, search, prefix="earlier ")
     if capture is None or not first.percent("looked before", 35):
-        return _create_situation(number, kind, lambda lab: None)
+        return _create_situation(number, kind, draw, before=lambda lab: None)
     captures: list[Capture] = []
 
     def before(lab: Lab) -> None:
         captures.append(capture(lab, first))
         lab.sleep(first.number("until the next look", 5, 600))
 
-    result = _create_situation(number, kind, before)
-    if result.kind == "in order" and not result.wrong and first.percent("something is over", 60):
+    result = _create_situation(number, kind, draw, before=before)
+    if result.kind == "healthy" and not result.wrong and first.percent("something is over", 60):
         captures = [_capture_during_outage(result.lab, first, capture)]
         result = replace(result, kind="healthy again", wrong=current_problems(result.lab))
     return replace(result, earlier=tuple(captures))
@@ -158,11 +166,10 @@ def _capture_during_outage(lab: Lab, draw: RandomChoices, capture: Callable[[Lab
     return outputs
 
 
-def _create_situation(number: int, kind: str, before: Callable[[Lab], None]) -> Situation:
+def _create_situation(number: int, kind: str, draw: RandomChoices, before: Callable[[Lab], None]) -> Situation:
     """Create the cluster, call ``before`` while it is healthy, then inject the problem."""
-    draw = RandomChoices(number)
-    random_kind = draw.choice("kind", KINDS)
-    kind = kind or random_kind
+    # A given kind also consumes a choice, so that a seed selects the same cluster for every kind.
+    kind = draw.choice("kind", [kind] * len(KINDS) if kind else KINDS)
     lab = cluster(number, draw, BAD_RELEASES if kind == "release with a known fault" else KUBE_OVN)
     lab.sleep(draw.number("runs", 20, 60))
     before(lab)
