@@ -2,34 +2,38 @@
 
 from __future__ import annotations
 
+import random
 import re
 
 import pytest
 
+from ci.searches.state import SearchCase
 from tests.support.pasted.damaged_outages import (
-    INPUTS_PER_OUTAGE,
     KINDS,
+    choose_damage,
+    choose_outage,
     collect_outage,
-    create_input,
+    damage_lines,
     find_harmful_commands,
     follow_advice,
 )
 from tests.support.pasted.node_output import add_checksum
-from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_damaged_lines_never_cause_loss_of_further_rows(kind: str, pytestconfig: pytest.Config) -> None:
-    outage_number = shift_number(0, pytestconfig) * len(KINDS) + KINDS.index(kind)
-    first = outage_number * INPUTS_PER_OUTAGE
-    assert [seed for seed in range(first, first + 6) if find_harmful_commands(*create_input(seed))] == []
+@pytest.mark.search("damaged-input", sample=7, new=7)
+def test_damaged_lines_never_cause_loss_of_further_rows(search: SearchCase) -> None:
+    outage = collect_outage(search.seed, **search.keep("outage", lambda: choose_outage(search.seed)))
+    rng = random.Random(f"damage {search.seed}")
+    for edits in search.keep("inputs", lambda: [choose_damage(rng) for _ in range(6)]):
+        assert not find_harmful_commands(outage, outage.text, damage_lines(outage.text, edits)), edits
 
 
 @pytest.mark.parametrize("kind", ["newer copy", "last sb", "former member"])
 def test_checker_reports_loss_if_input_hides_best_copy_behind_valid_checksum(kind: str) -> None:
-    outage = collect_outage(KINDS.index(kind))
+    number = KINDS.index(kind)
+    outage = collect_outage(number, **choose_outage(number))
     holder, _ = max((key for key in outage.disks if key[1] == "sb"), key=lambda key: len(outage.disks[key]))
     report = re.search(rf"(?s)\$ ovnswap-node-files\nhostname: {holder}\n.*?end of node files.*?\n", outage.text)[0]
     if kind == "newer copy":

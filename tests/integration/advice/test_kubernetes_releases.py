@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Fact, Versions, health
 from harness.cluster.spec import ClusterSpec
@@ -12,27 +13,26 @@ from harness.tape import Tape
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import run_plan_commands, watch_idle_rollout
-from tests.support.truth.seeds import shift_number
 
 STATUS_COMMANDS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb status", "kubectl ko sb status")
 
 
-@pytest.mark.sampled("steps typed blindly", 100)
-@pytest.mark.parametrize("seed", range(100))
-@pytest.mark.parametrize("minor", [20, 22, 27, 32, 36])
-def test_printed_remove_commands_are_safe_if_kubernetes_version_is_unknown(
-    minor: int, seed: int, pytestconfig: pytest.Config
-) -> None:
+@pytest.mark.search("kubernetes-releases", sample=5, new=500)
+def test_printed_remove_commands_are_safe_if_kubernetes_version_is_unknown(search: SearchCase) -> None:
     """The order in which a rollout deletes pods changed in Kubernetes 1.22, and has been partly random since."""
-    seed = shift_number(seed, pytestconfig)
-    lab = Lab(ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")), Tape(seed=seed), since=0.0)
-    lab.sleep(40.0 + 17 * (seed % 25))  # Vary the age, because Kubernetes compares pod ages on a logarithmic scale.
+    minor = search.cycle("minor", (20, 22, 27, 32, 36))
+    lab = Lab(ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")), Tape(seed=search.seed), since=0.0)
+    # Vary the age, because Kubernetes compares pod ages on a logarithmic scale.
+    lab.sleep(search.rng.randrange(40, 450, 17))
     known = read_cluster([Text(command, run_command(lab, command).out) for command in STATUS_COMMANDS])
     assert not known.view.knows(Fact.KUBERNETES)
-    old_node = lab.spec.node_names()[seed % 3]
+    old_node = lab.spec.node_names()[search.rng.randrange(3)]
     plan = build_plan(PlanRequest("guarded", "remove", old_node), known.view, lambda node: None)
     idle = watch_idle_rollout(lab)
     plan_result = run_plan_commands(lab, plan, known.view, blindly=True)
-    assert (plan_result.broken, plan_result.stopped, idle) == ((), "", [])
+    assert (plan_result.broken, idle) == ((), [])
+    if not search.expect(not plan_result.stopped, f"stopped on Kubernetes 1.{minor}: {plan_result.stopped}"):
+        return
+    # Every command succeeded, so the operator believes that the removal is complete.
     view = lab.view()
     assert [health.all_problems(view), *(len(health.members(view, db)) for db in DATABASES)] == [[], 2, 2]

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import json
-import os
 import random
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -19,13 +20,11 @@ from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
-from tests.support.truth.seeds import shift_by_seed
 
 pytestmark = pytest.mark.slow
 
 SPEC = ClusterSpec(members=3, spares=1)
 NODES = SPEC.node_names()
-SAMPLES = 400 if os.environ.get("OVN_SAMPLE") == "all" else 30
 WRONG_LISTS = ("db-a,db-b,db-c", "172.18.0.3,172.18.0.3", "10.9.0.0/24", "fd00::7", "a b;$(id)", "")
 WRONG_ADDRESSES = ("100.64.0.9", "172.18.0.3", "172.18.0.6", "fd00::7")
 
@@ -35,20 +34,25 @@ Objects = list[dict[str, Any]]
 def pick(objects: Objects, rng: random.Random, *kinds: str) -> dict[str, Any]:
     candidates = [item for item in objects if item["kind"] in kinds]
     central = [item for item in candidates if item["metadata"]["name"].startswith("ovn-central")]
-    return rng.choice(central if central and rng.random() < 0.8 else candidates)
+    # The choices must not depend on the objects, or a change to the collection script would invalidate stored states.
+    prefers_central, position = rng.randrange(100) < 80, rng.randrange(840)
+    options = central if central and prefers_central else candidates
+    return options[position % len(options)]
 
 
 def set_address_list(objects: Objects, rng: random.Random) -> None:
     item = pick(objects, rng, "Deployment", "DaemonSet", "Pod")
+    values = cycle(rng.choices(WRONG_LISTS, k=3))
     for container in item["spec"].get("template", item)["spec"]["containers"]:
         for variable in container.get("env", ()):
             if variable["name"].endswith("_IPS"):
-                variable["value"] = rng.choice(WRONG_LISTS)
+                variable["value"] = next(values)
 
 
 def set_node_address(objects: Objects, rng: random.Random) -> None:
-    addresses = [{"type": "InternalIP", "address": address} for address in WRONG_ADDRESSES]
-    pick(objects, rng, "Node")["status"]["addresses"] = rng.sample(addresses, rng.randint(0, 2))
+    chosen = rng.sample(WRONG_ADDRESSES, rng.randint(0, 2))
+    addresses = [{"type": "InternalIP", "address": address} for address in chosen]
+    pick(objects, rng, "Node")["status"]["addresses"] = addresses
 
 
 def set_pod_address(objects: Objects, rng: random.Random) -> None:
@@ -90,37 +94,41 @@ def change_objects(text: str, rng: random.Random) -> str:
 
 
 @pytest.fixture(scope="module")
-def collected(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[str]]:
+def collected(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     """Yield the files of a healthy cluster and of a cluster with a dead member."""
     with closing(SimulatedExecutor(SPEC)) as lab:
         healthy = create_fake_kubectl(lab, tmp_path_factory.mktemp("healthy")).collect().stdout
         lab.inject(Fault(FaultKind.NODE_DOWN, (NODES[1],)))
         lab.sleep(90)
-        yield [healthy, create_fake_kubectl(lab, tmp_path_factory.mktemp("broken")).collect().stdout]
+        broken = create_fake_kubectl(lab, tmp_path_factory.mktemp("broken")).collect().stdout
+        yield {"healthy": healthy, "dead member": broken}
 
 
-def read_findings(text: str, directory: Path) -> list[dict[str, Any]] | None:
-    """Return the findings of ``status``, or None if it refused. Neither it nor ``plan`` may report bad input."""
+def read_findings(text: str, directory: Path) -> tuple[list[dict[str, Any]] | None, str]:
+    """Run ``status`` and ``plan``, and assert that neither crashes.
+
+    Return the findings, or None if ``status`` refused, and the output of the commands that reported bad input.
+    """
     (path := directory / "cluster.txt").write_text(text)
     status = ovnswap("status", str(path), "-o", "json")
-    assert status.exit_code in (ExitCode.OK, ExitCode.REFUSED), status.output
     # Name the member by its address, which is valid even if its Node is missing.
     plan = ovnswap("plan", "remove", "172.18.0.5", "--accept-stall", str(path))
-    assert plan.exit_code in (ExitCode.OK, ExitCode.REFUSED), plan.output
-    return None if status.exit_code else json.loads(status.stdout)["findings"]
+    for result in (status, plan):
+        assert result.exit_code in (ExitCode.OK, ExitCode.REFUSED, ExitCode.USAGE), result.output
+    rejections = "".join(result.output for result in (status, plan) if result.exit_code == ExitCode.USAGE)
+    return None if status.exit_code else json.loads(status.stdout)["findings"], rejections
 
 
+@pytest.mark.search("wrong-values", sample=30, new=400, at_least={"reported": 0.1})
 def test_collected_file_with_wrong_values_is_never_bad_input(
-    collected: list[str], tmp_path: Path, pytestconfig: pytest.Config
+    collected: dict[str, str], tmp_path: Path, search: SearchCase
 ) -> None:
-    reported = set()
-    for number in shift_by_seed(range(SAMPLES), pytestconfig):
-        rng = random.Random(number)
-        print(f"cluster {number}")
-        findings = read_findings(change_objects(rng.choice(collected), rng), tmp_path) or ()
-        assert all(finding["todo"] for finding in findings)
-        reported |= {finding["id"] for finding in findings}
-    assert reported & {"invalid-node-ips", "node-address-differs", "unexplained-state"}
+    text = collected[search.cycle("cluster", list(collected))]
+    findings, rejections = read_findings(change_objects(text, search.rng), tmp_path)
+    search.expect(not rejections, f"bad input: {' '.join(rejections.split())}")
+    for finding in findings or ():
+        search.expect(finding["todo"], f"{finding['id']} has no advice")
+        search.count(reported=finding["id"] in ("invalid-node-ips", "node-address-differs", "unexplained-state"))
 
 
 @pytest.mark.parametrize("request_word", ["node", "pod", "exec", "deployment,daemonset", "get"])
@@ -128,7 +136,8 @@ def test_collected_file_with_failed_request_is_never_bad_input(request_word: str
     with closing(SimulatedExecutor(SPEC)) as lab:
         kubectl = create_fake_kubectl(lab, tmp_path)
     kubectl.fails[request_word] = "Error from server (Forbidden): the policy lockdown denies this request"
-    findings = read_findings(kubectl.collect().stdout, tmp_path)
+    findings, rejections = read_findings(kubectl.collect().stdout, tmp_path)
+    assert not rejections
     assert findings is None or "lockdown" in json.dumps(findings)
 
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from unittest import mock
 
 from harness.addons.pasted.collect import node_script
@@ -69,25 +70,41 @@ def _cause_outage(lab: Lab, kind: str, holder: str, others: tuple[str, ...]) -> 
     lab.scale(CENTRAL, len(lab.view().node_ips))
 
 
-@cache
-def collect_outage(number: int) -> Outage:
-    """Cause an outage in the simulator, and collect it with the real scripts."""
+def choose_outage(number: int) -> dict[str, Any]:
+    """Return random arguments for :func:`collect_outage`. Consecutive numbers take the kinds in turn."""
     kind, rng = KINDS[number % len(KINDS)], random.Random(number)
-    spec = ClusterSpec(
-        5 if kind == "newer copy" else 3, 1, Versions((1, 30), rng.choice(("v1.13.15", "v1.16.2")), "3.5")
-    )
-    members = spec.node_names()[: spec.members]
-    holder = rng.choice(members[1:] if kind in ("empty leader", "former member") else members)
+    release = rng.choice(("v1.13.15", "v1.16.2"))
+    count = 5 if kind == "newer copy" else 3
+    needs_new_leader = kind in ("empty leader", "former member")
+    holder_index = rng.randrange(1 if needs_new_leader else 0, count)
+    is_running = needs_new_leader or rng.random() < 0.3
+    return {
+        "kind": kind,
+        "release": release,
+        "count": count,
+        "holder_index": holder_index,
+        "is_running": is_running,
+        "seconds": rng.uniform(100, 400),
+    }
+
+
+@cache
+def collect_outage(
+    seed: int, *, kind: str, release: str, count: int, holder_index: int, is_running: bool, seconds: float
+) -> Outage:
+    """Cause an outage of ``count`` members in the simulator, and collect it with the real scripts."""
+    spec = ClusterSpec(count, 1, Versions((1, 30), release, "3.5"))
+    members = spec.node_names()[:count]
+    holder = members[holder_index]
     others = tuple(node for node in members if node != holder)
-    with closing(Lab(spec, Tape(seed=number))) as lab, tempfile.TemporaryDirectory() as folder:
+    with closing(Lab(spec, Tape(seed=seed))) as lab, tempfile.TemporaryDirectory() as folder:
         _cause_outage(lab, kind, holder, others)
-        is_running = kind in ("empty leader", "former member") or rng.random() < 0.3
         if not is_running:
             lab.inject(Fault(FaultKind.DISK_FULL, tuple(members)))
         if kind == "holder down":
             lab.sleep(20)
             lab.inject(Fault(FaultKind.NODE_DOWN, (holder,)))
-        lab.sleep(rng.uniform(100, 400))
+        lab.sleep(seconds)
         (path := Path(folder, "kubectl")).mkdir()
         kubectl = create_fake_kubectl(lab, path)
         for pod in path.glob(f"{CENTRAL}-*"):
@@ -108,19 +125,42 @@ def collect_outage(number: int) -> Outage:
     return Outage(text, disks, ("status", "plan recover", last))
 
 
-def damage_lines(text: str, rng: random.Random) -> str:
-    """Remove, shorten, wrap or change lines in up to three places. Half of the places are in the nodes' output."""
+def choose_damage(rng: random.Random) -> list[dict[str, Any]]:
+    """Return up to three random edits for :func:`damage_lines`. Half of them are limited to the nodes' output.
+
+    The line and the column are fractions, because the length of the text depends on the collection script.
+    """
+    edits = []
+    for _ in range(rng.choice((1, 1, 2, 3))):
+        edit = {"in_node_output": rng.random() < 0.5, "line": rng.randrange(10_000) / 10_000}
+        if rng.random() < 0.5:
+            edit |= {"action": "delete", "count": rng.choice((1, 1, rng.randint(2, 25)))}
+        else:
+            action = rng.choice(("keep start", "keep end", "wrap", "overwrite"))
+            edit |= {"action": action, "column": rng.randrange(1000) / 1000, "character": rng.choice("0 7x?")}
+        edits.append(edit)
+    return edits
+
+
+def damage_lines(text: str, edits: list[dict[str, Any]]) -> str:
+    """Remove, shorten, wrap or change lines."""
     lines = text.splitlines()
     first_listing = next(position for position, line in enumerate(lines) if line.startswith("$ ssh "))
-    for _ in range(rng.choice((1, 1, 2, 3))):
-        position = rng.randrange(rng.choice((0, min(first_listing, len(lines) - 1))), len(lines))
+    for edit in edits:
+        first = min(first_listing, len(lines) - 1) if edit["in_node_output"] else 0
+        position = first + int(edit["line"] * (len(lines) - first))
+        if edit["action"] == "delete":
+            del lines[position : position + edit["count"]]
+            continue
         line = lines[position]
-        column = rng.randrange(len(line) + 1)
+        column = int(edit["column"] * (len(line) + 1))
         start, rest = line[:column], line[column:]
-        if rng.random() < 0.5:
-            del lines[position : position + rng.choice((1, 1, rng.randint(2, 25)))]
-        else:
-            lines[position] = rng.choice((start, rest, f"{start}\n{rest}", start + rng.choice("0 7x?") + rest[1:]))
+        lines[position] = {
+            "keep start": start,
+            "keep end": rest,
+            "wrap": f"{start}\n{rest}",
+            "overwrite": start + edit["character"] + rest[1:],
+        }[edit["action"]]
     return "\n".join([*lines, ""])
 
 
@@ -147,9 +187,10 @@ def follow_advice(outage: Outage, command: str, text: str) -> Rows:
 
 def create_input(seed: int, *, has_checksums: bool = True) -> tuple[Outage, str, str]:
     """Return the outage of ``seed``, its complete text and its damaged text."""
-    outage = collect_outage(seed // INPUTS_PER_OUTAGE)
+    number = seed // INPUTS_PER_OUTAGE
+    outage = collect_outage(number, **choose_outage(number))
     complete = outage.text if has_checksums else remove_checksums(outage.text)
-    return outage, complete, damage_lines(complete, random.Random(seed))
+    return outage, complete, damage_lines(complete, choose_damage(random.Random(seed)))
 
 
 def find_harmful_commands(outage: Outage, complete: str, damaged: str) -> list[str]:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import random
 from dataclasses import fields
 
 import pytest
 
+from ci.searches.state import SearchCase
 from fake_raft import status
 from harness.cluster import DATABASES, ClusterView, MemberStatus, PeerConnection, PendingServer, ServerEntry
 from harness.cluster.faults import Fault, FaultKind
@@ -15,7 +15,6 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.runner import Runner
 from harness.tape import Tape
-from tests.support.truth.seeds import shift_number
 
 FAULTS = (FaultKind.CRASH, FaultKind.PARTITION, FaultKind.ONE_WAY, FaultKind.PAUSE, FaultKind.NODE_DOWN)
 RECOVERIES = (FaultKind.HEAL, FaultKind.RESUME, FaultKind.NODE_UP)
@@ -39,11 +38,11 @@ def test_model_status_fields_match_view_fields_in_order() -> None:
     assert status.ServerLine._fields == ServerEntry._fields
 
 
-@pytest.mark.parametrize("seed", range(6))
-def test_cached_view_is_current_after_random_faults(seed: int, pytestconfig: pytest.Config) -> None:
-    seed = shift_number(seed, pytestconfig)
-    executor = SimulatedExecutor(ClusterSpec(members=3), Tape(seed=seed))
-    rng = random.Random(seed)
+@pytest.mark.search("view-cache", sample=6, new=6)
+def test_cached_view_is_current_after_random_faults(search: SearchCase) -> None:
+    """Every difference fails the test, because a stale view can falsify any verdict of the simulator."""
+    executor = SimulatedExecutor(ClusterSpec(members=3), Tape(seed=search.seed))
+    rng = search.rng
     names = executor.spec.node_names()
     for step in range(60):
         executor.view()

@@ -10,11 +10,13 @@ import sys
 from collections import Counter
 from contextlib import closing, suppress
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness import executors
-from harness.cluster import CENTRAL, DATABASES
+from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
@@ -28,25 +30,41 @@ from harness.rehearsal.single_run import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.session import MonitoredExecutor
 from tests.support.step_lookup import hit
-from tests.support.truth.seeds import shift_number
 
 HISTORIES = (
     *(("guarded",), ("documented",), ("guarded", "stray"), ("documented", "stray"), ("stray",), ("stray", "stray")),
     *(("guarded", "down"), ("documented", "down"), ("down", "stray")),
 )
+STRAY_COMMANDS = ("label", "unlabel", "scale", "list", "list", "hold", "kick", "kick", "pod")
 
 
 class Stopped(BaseException):
     """The operator abandoned the run."""
 
 
-def random_request(draw: random.Random, spec: ClusterSpec) -> PlanRequest:
-    names = spec.node_names()
-    members, spares = names[: spec.members], names[spec.members :]
-    verb = draw.choice(("remove", "add", "replace", "replace") if spec.members > 2 else ("add", "replace"))
-    if verb == "add":
-        return PlanRequest("guarded", verb, draw.choice(spares))
-    return PlanRequest("guarded", verb, draw.choice(members), draw.choice(spares) if verb == "replace" else "")
+def choose_state(rng: random.Random) -> dict[str, Any]:
+    """Return a random cluster, a request, and the events that leave the cluster partially changed."""
+    minor, count = rng.choice((20, 30)), rng.choice((2, 3, 3, 3, 4, 5))
+    names = ClusterSpec(members=count, spares=2).node_names()
+    members, spares = names[:count], names[count:]
+    verb = rng.choice(("remove", "add", "replace", "replace") if count > 2 else ("add", "replace"))
+    node = rng.choice(spares if verb == "add" else members)
+    request = [verb, node, rng.choice(spares) if verb == "replace" else ""]
+    events = []
+    for kind in rng.choice(HISTORIES):
+        event = {"kind": kind, "pause": rng.choice((5.0, 60.0, 400.0))}
+        if kind == "stray":
+            event |= {"command": rng.choice(STRAY_COMMANDS), "node": rng.choice(names)}
+            if event["command"] == "scale":
+                event["by"] = rng.choice((-1, 1))
+            elif event["command"] == "kick":
+                event["databases"] = rng.choice((["nb", "sb"], ["nb"], ["sb"]))
+        elif kind == "down":
+            event["node"] = rng.choice((node, rng.choice(members)))
+        else:
+            event["steps"] = rng.randint(1, 14)
+        events.append(event)
+    return {"kubernetes_minor": minor, "members": count, "request": request, "events": events}
 
 
 def run_partially(lab: LabExecutor, wanted: PlanRequest, steps: int) -> None:
@@ -63,18 +81,18 @@ def run_partially(lab: LabExecutor, wanted: PlanRequest, steps: int) -> None:
         Runner(lab, build_plan(wanted, lab.view(), lab.files), watch=watch).run()
 
 
-def run_stray_command(draw: random.Random, lab: LabExecutor, spec: ClusterSpec) -> None:
-    """Run one random command that is unrelated to the requested change."""
-    view, node = lab.view(), draw.choice(spec.node_names())
+def run_stray_command(event: dict[str, Any], lab: LabExecutor, spec: ClusterSpec) -> None:
+    """Run one command that is unrelated to the requested change."""
+    view, node = lab.view(), event["node"]
     central, address, (key, value) = view.workload(CENTRAL), spec.address(node), view.label
     assert central is not None
-    match draw.choice(("label", "unlabel", "scale", "list", "list", "hold", "kick", "kick", "pod")):
+    match event["command"]:
         case "label":
             lab.label_node(node, key, value)
         case "unlabel":
             lab.label_node(node, key, None)
         case "scale":
-            lab.scale(CENTRAL, max(1, central.replicas + draw.choice((-1, 1))))
+            lab.scale(CENTRAL, max(1, central.replicas + event["by"]))
         case "list":
             rest = tuple(host for host in view.node_ips if host != address)
             listed = rest if address in view.node_ips else (*rest, address)
@@ -82,7 +100,7 @@ def run_stray_command(draw: random.Random, lab: LabExecutor, spec: ClusterSpec) 
         case "hold":
             (lab.resume if central.paused else lab.pause)(CENTRAL)
         case "kick":
-            for database in draw.choice((DATABASES, DATABASES[:1], DATABASES[1:])):
+            for database in map(Database, event["databases"]):
                 pair = lab.view().leader(database)
                 if pair is not None and (entries := pair[1].entry_at(address)):
                     lab.kick(database, pair[0], entries[0].address)
@@ -92,33 +110,39 @@ def run_stray_command(draw: random.Random, lab: LabExecutor, spec: ClusterSpec) 
                 lab.delete_pod(pod.name)
 
 
-def build_partially_changed_cluster(number: int) -> tuple[LabExecutor, PlanRequest]:
-    """Return a random partially changed cluster that has quorum, and a request that is not yet fulfilled."""
+def build_partially_changed_cluster(state: dict[str, Any]) -> tuple[LabExecutor, PlanRequest]:
+    versions = replace(EXAMPLE_VERSIONS, kubernetes=(1, state["kubernetes_minor"]))
+    spec = ClusterSpec(members=state["members"], spares=2, versions=versions)
+    lab, request = executors.create("sim", spec), PlanRequest("guarded", *state["request"])
+    for event in state["events"]:
+        kind = event["kind"]
+        if kind == "stray":
+            run_stray_command(event, lab, spec)
+        elif kind == "down":
+            lab.inject(Fault(FaultKind.NODE_DOWN, (event["node"],)))
+        else:
+            run_partially(lab, replace(request, procedure=kind, accept_stall=kind == "guarded"), event["steps"])
+        lab.sleep(event["pause"])
+    lab.sleep(200.0)
+    return lab, request
+
+
+def is_unfulfilled(lab: LabExecutor, request: PlanRequest) -> bool:
+    try:
+        build_plan(request, lab.view(), lab.files)
+    except BadInput as error:
+        return not isinstance(error, NothingToDo)
+    return True
+
+
+def find_state(number: int) -> dict[str, Any]:
+    """Return a random state in which the cluster has quorum, and the request is not yet fulfilled."""
     for attempt in range(50):
-        rng = random.Random(f"{number}/{attempt}")
-        versions = replace(EXAMPLE_VERSIONS, kubernetes=(1, rng.choice((20, 30))))
-        spec = ClusterSpec(members=rng.choice((2, 3, 3, 3, 4, 5)), spares=2, versions=versions)
-        lab, request = executors.create("sim", spec), random_request(rng, spec)
-        for kind in rng.choice(HISTORIES):
-            if kind == "stray":
-                run_stray_command(rng, lab, spec)
-            elif kind == "down":
-                node = rng.choice((request.node, rng.choice(spec.node_names()[: spec.members])))
-                lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
-            else:
-                run_partially(lab, replace(request, procedure=kind, accept_stall=kind == "guarded"), rng.randint(1, 14))
-            lab.sleep(rng.choice((5.0, 60.0, 400.0)))
-        lab.sleep(200.0)
-        if Forecast.from_view(lab.view()).worst_margin >= 0:
-            try:
-                build_plan(request, lab.view(), lab.files)
-            except NothingToDo:
-                pass
-            except BadInput:
-                return lab, request
-            else:
-                return lab, request
-        lab.close()
+        state = choose_state(random.Random(f"{number}/{attempt}"))
+        lab, request = build_partially_changed_cluster(state)
+        with closing(lab):
+            if Forecast.from_view(lab.view()).worst_margin >= 0 and is_unfulfilled(lab, request):
+                return state
     raise AssertionError("no such cluster")
 
 
@@ -136,9 +160,9 @@ def find_allowed_plan(lab: LabExecutor, wanted: PlanRequest) -> Plan | None:
     return None
 
 
-def run_case(number: int) -> str:
-    """Run the plan for cluster ``number``. Return ``done``, the reason for stopping, or "" if no plan is allowed."""
-    lab, request = build_partially_changed_cluster(number)
+def run_case(state: dict[str, Any]) -> str:
+    """Run the plan for ``state``. Return ``done``, the reason for stopping, or "" if no plan is allowed."""
+    lab, request = build_partially_changed_cluster(state)
     with closing(lab):
         plan = find_allowed_plan(lab, request)
         if plan is None:
@@ -150,26 +174,15 @@ def run_case(number: int) -> str:
         except OvnswapError as error:
             return f"stopped: {error}"
         finally:
-            assert accepts or min(session.lowest_tolerance.values()) >= 0, (
-                f"{number}: {request.description} lost quorum"
-            )
+            assert accepts or min(session.lowest_tolerance.values()) >= 0, f"{request.description} lost quorum"
     return "done"
 
 
-@pytest.mark.sampled("half-done clusters", 30)
-@pytest.mark.parametrize("number", range(60))
-def test_plan_for_partially_changed_cluster_never_loses_quorum(number: int, pytestconfig: pytest.Config) -> None:
-    run_case(shift_number(number, pytestconfig))
-
-
-def test_most_partially_changed_clusters_have_allowed_plan() -> None:
-    """This ensures that the previous test does not pass only because every plan is refused."""
-    has_plan = []
-    for number in range(8):
-        lab, request = build_partially_changed_cluster(number)
-        with closing(lab):
-            has_plan.append(find_allowed_plan(lab, request) is not None)
-    assert sum(has_plan) >= 6
+@pytest.mark.search("incomplete-changes", sample=8, new=60, at_least={"allowed": 0.45})
+def test_plan_for_partially_changed_cluster_never_loses_quorum(search: SearchCase) -> None:
+    outcome = run_case(search.keep("cluster", lambda: find_state(search.seed)))
+    search.count(allowed=outcome)
+    search.expect(outcome in ("", "done"), outcome)
 
 
 def test_removal_restarts_only_one_member_after_helm_reverts_node_ips() -> None:
@@ -223,5 +236,5 @@ def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
 
 
 if __name__ == "__main__":
-    ends = Counter(run_case(number).partition(":")[0] or "no plan" for number in range(int(sys.argv[1])))
+    ends = Counter(run_case(find_state(number)).partition(":")[0] or "no plan" for number in range(int(sys.argv[1])))
     print(dict(ends))

@@ -10,6 +10,7 @@ import re
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Remark
 from harness.errors import BadInput, Refused
@@ -72,44 +73,63 @@ CLUSTERS = {
     "damaged": DAMAGED,
     "not ready": NOT_READY,
 }
-ALL_LINES = [line.replace("\\n", "\n") for line in (*CHANGES, *FAULTS, *NOISE)]
+ALL_LINES = [
+    (kind, line.replace("\\n", "\n"))
+    for kind, lines in {"change": CHANGES, "fault": FAULTS, "noise": NOISE}.items()
+    for line in lines
+]
 
 
-@pytest.mark.parametrize("name", CLUSTERS)
-def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_fault(
-    name: str, pytestconfig: pytest.Config
-) -> None:
+def choose_insertions(seed: int, *, count: int, last_index: int) -> list[tuple[int, str, str]]:
+    """Return ``count`` random lines, each as the index at which to insert it, its kind and its text."""
+    rng = random.Random(seed)
+    return [(rng.randint(0, last_index), kind, line) for kind, line in rng.sample(ALL_LINES, count)]
+
+
+def remove_line_numbers(output: str) -> str:
+    return re.sub(r"line \d+", "", output)
+
+
+@pytest.mark.search("lines-between-outputs", sample=5, new=5)
+def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_fault(search: SearchCase) -> None:
     """A change or fault must lower the rank or be mentioned by line number. Noise must not change the output."""
-    outputs, rng = CLUSTERS[name], random.Random(pytestconfig.getoption("ovn_seed") or name)
+    name = search.cycle("cluster", list(CLUSTERS))
+    outputs, count = CLUSTERS[name], len(ALL_LINES) if name == "some" else 40
+    insertions = search.keep("lines", lambda: choose_insertions(search.seed, count=count, last_index=len(outputs)))
     baseline_rank, baseline_output = rank_status("".join(outputs))
-    failures = []
-    for number, line in rng.sample([*enumerate(ALL_LINES)], len(ALL_LINES) if name == "some" else 40):
-        index = rng.randint(0, len(outputs))
+    for index, kind, line in insertions:
         before = "".join(outputs[:index])
         rank, output = rank_status(f"{before}{line}\n{''.join(outputs[index:])}")
-        if number >= len(CHANGES) + len(FAULTS):
-            is_acceptable = re.sub(r"line \d+", "", output) == re.sub(r"line \d+", "", baseline_output)
-        elif index == 0 and re.search(r"\|(raft\|INFO|reconnect\|WARN)\|", line):
-            is_acceptable = True  # The statuses that follow supersede a log of past connections and members.
-        else:
+        description = f"{line!r} before output {index}: {output.splitlines()[0]}"
+        assert rank <= baseline_rank, description
+        # The statuses that follow supersede a log of past connections and members.
+        is_superseded = index == 0 and re.search(r"\|(raft\|INFO|reconnect\|WARN)\|", line)
+        if kind == "noise":
+            is_unchanged = remove_line_numbers(output) == remove_line_numbers(baseline_output)
+            search.expect(is_unchanged, f"noise changed the output: {description}")
+        elif not is_superseded:
             first = before.count("\n") + 1
             is_mentioned = any(re.search(rf"line {first + offset}\b", output) for offset in range(line.count("\n") + 1))
-            is_acceptable = (
-                rank < baseline_rank or is_mentioned or baseline_rank == 1
-            )  # An unsafe cluster already has its own finding.
-        if rank > baseline_rank or not is_acceptable:
-            failures.append((index, line, rank, output.split("\n")[0]))
-    assert not failures, "\n".join(map(str, failures))
+            # An unsafe cluster already has its own finding.
+            assert rank < baseline_rank or is_mentioned or baseline_rank == 1, description
 
 
-@pytest.mark.parametrize("name", ["some", "damaged", "not ready"])
-def test_inserted_line_never_improves_verdict(name: str, pytestconfig: pytest.Config) -> None:
+@pytest.mark.search("lines-inside-outputs", sample=3, new=3)
+def test_inserted_line_never_improves_verdict(search: SearchCase) -> None:
     """The line may be inserted anywhere, even inside a status or a table."""
-    lines, rng = "".join(CLUSTERS[name]).splitlines(), random.Random(pytestconfig.getoption("ovn_seed") or name)
+    lines = "".join(CLUSTERS[search.cycle("cluster", ("some", "damaged", "not ready"))]).splitlines()
     baseline_rank, _ = rank_status("\n".join(lines))
-    for line in rng.sample(ALL_LINES, 40):
-        index = rng.randint(0, len(lines))
+    for index, _, line in search.keep("lines", lambda: choose_insertions(search.seed, count=40, last_index=len(lines))):
         assert rank_status("\n".join([*lines[:index], line, *lines[index:]]))[0] <= baseline_rank, (index, line)
+
+
+@pytest.mark.slow
+def test_noise_after_status_output_does_not_change_result() -> None:
+    """The stored states lack the lines that were added to ``NOISE`` later."""
+    session = "".join(CLUSTERS["some"])
+    expected = remove_line_numbers(rank_status(session)[1])
+    noise = [line for kind, line in ALL_LINES if kind == "noise"]
+    assert [line for line in noise if remove_line_numbers(rank_status(f"{session}{line}\n")[1]) != expected] == []
 
 
 def test_change_after_status_output_blocks_plans() -> None:
