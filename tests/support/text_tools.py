@@ -173,10 +173,11 @@ def compare(command: list[str], text: str) -> Comparison:
     return Comparison(script, (real.returncode, real.stdout.decode()), built_in, real.stderr.decode(errors="replace"))
 
 
-def compare_generated(tool: str, seed: int) -> Comparison:
+def generate(tool: str, seed: int) -> tuple[list[str], str]:
+    """Return a random command of ``tool``, and its input."""
     generator = Generator(seed)
     build = {"awk": generator.build_awk, "sed": generator.build_sed, "grep": generator.build_grep}[tool]
-    return compare([tool, *build()], generator.build_input())
+    return [tool, *build()], generator.build_input()
 
 
 def main() -> int:
@@ -188,7 +189,7 @@ def main() -> int:
     for tool in TOOLS:
         outcomes = Counter[str]()
         for seed in range(options.first, options.first + options.count):
-            comparison = compare_generated(tool, seed)
+            comparison = compare(*generate(tool, seed))
             outcomes[comparison.outcome] += 1
             if comparison.outcome == DIFFERENT:
                 has_difference = True

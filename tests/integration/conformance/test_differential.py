@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.conformance.differential import corpus
 from tests.support.conformance.differential.__main__ import compare
-from tests.support.conformance.differential.compare import find_difference
+from tests.support.conformance.differential.compare import Difference, find_difference
 from tests.support.conformance.differential.generate import generate, needs_filters
 from tests.support.conformance.differential.shrink import shrink
 from tests.support.conformance.interpreter import formation_steps, run_script
@@ -17,9 +17,6 @@ from tests.support.conformance.language import Kill, Operation, Read, Script, Wa
 from tests.support.conformance.language import script as read_script
 from tests.support.conformance.ovs_installations import HOST, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, SeededChoices, SyntheticNames
-from tests.support.truth.seeds import shift_number
-
-SEEDS = range(6)
 
 
 def test_generated_scripts_are_deterministic_and_serializable() -> None:
@@ -55,23 +52,24 @@ def test_shrink_keeps_only_required_operations() -> None:
     assert sorted(map(repr, small)) == sorted(map(repr, (*formation_steps(2), Kill(2), Write(1, "3"), Wait(4.0))))
 
 
-@pytest.mark.usefixtures("real_ovsdb")
-@pytest.mark.parametrize("seed", SEEDS)
-def test_random_script_matches_real_servers(seed: int, pytestconfig: pytest.Config) -> None:
-    seed = shift_number(seed, pytestconfig)
+def compare_with_real_servers(script: Script) -> Difference | None:
     require_installation(HOST)
-    script = generate(seed, cuts=os.geteuid() == 0)
+    if needs_filters(script) and os.geteuid() != 0:
+        pytest.skip("partitions require network namespaces and packet filters: run as root")
     # Real servers can miss heartbeats on a busy machine, so a difference counts only if it occurs twice.
-    mismatch = compare(script, HOST) and compare(script, HOST)
-    assert mismatch is None, mismatch
+    return compare(script, HOST) and compare(script, HOST)
+
+
+@pytest.mark.usefixtures("real_ovsdb")
+@pytest.mark.search("raft-scripts", sample=1, new=6)
+def test_random_script_matches_real_servers(search) -> None:
+    script = read_script(search.keep("script", lambda: to_json(generate(search.seed, cuts=os.geteuid() == 0))))
+    mismatch = compare_with_real_servers(script)
+    search.expect(mismatch is None, f"the simulator differs from real servers at {mismatch}")
 
 
 @pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.parametrize("name", corpus.names())
 def test_regression_script_matches_real_servers(name: str) -> None:
-    require_installation(HOST)
-    script = corpus.load(name)
-    if needs_filters(script) and os.geteuid() != 0:
-        pytest.skip("partitions require network namespaces and packet filters: run as root")
-    mismatch = compare(script, HOST) and compare(script, HOST)
+    mismatch = compare_with_real_servers(corpus.load(name))
     assert mismatch is None, mismatch

@@ -24,7 +24,6 @@ from tests.support.conformance.catalogue.workspace import temporary_backend
 from tests.support.conformance.interpreter import run_script
 from tests.support.conformance.ovs_installations import HOST, Installation, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, RealRaftBackend, SeededChoices, SyntheticNames
-from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 SCHEMA = Schema(SCHEMA_TEXT, "T")
@@ -371,17 +370,13 @@ def transact(real: RealRaftBackend, number: int, *operations: dict[str, Any]) ->
     return results
 
 
-def make_random_changes(real: RealRaftBackend, seed: int, count: int) -> None:
+def make_random_changes(real: RealRaftBackend, rng: random.Random, count: int) -> None:
     """Insert, update and delete random rows with several column types."""
-    rng = random.Random(seed)
     for n in range(count):
         table = rng.choice(["Address_Set", "Logical_Switch", "Logical_Switch_Port"])
         letters = [rng.choice("abcdefg") for _ in range(rng.randrange(4))]
-        ids = [
-            "map",
-            sorted({(letter, rng.choice("xy")) for letter in letters if letter > "b"}, key=lambda pair: pair[0]),
-        ]
-        ids = ["map", list({pair[0]: list(pair) for pair in ids[1]}.values())]
+        values = {letter: rng.choice("xy") for letter in letters if letter > "b"}
+        ids = ["map", [list(pair) for pair in sorted(values.items())]]
         where = [["name", "==", f"n{rng.randrange(6)}"]] if rng.random() < 0.7 else []
         row: dict[str, Any] = {"external_ids": ids}
         if table == "Address_Set":
@@ -420,13 +415,12 @@ def normalize(contents: DatabaseContents) -> Any:
 
 
 @pytest.mark.skipif(not NORTHBOUND.exists(), reason="no schema of OVN_Northbound: apt-get install ovn-central")
-def test_simulator_snapshot_matches_real_snapshot(
-    real: RealRaftBackend, installation: Installation, pytestconfig: pytest.Config
-) -> None:
+@pytest.mark.search("snapshots", sample=1, new=1, at_least={"many_rows": 1.0})
+def test_simulator_snapshot_matches_real_snapshot(real: RealRaftBackend, installation: Installation, search) -> None:
     (real.directory / "schema").write_text(NORTHBOUND.read_text(encoding="utf-8"), encoding="utf-8")
     real.create(1)
     assert wait_until_formed(real, 1)
-    make_random_changes(real, seed=shift_number(5, pytestconfig), count=150)
+    make_random_changes(real, search.rng, count=150)
     real.kill(1)
     before = real.file(1).read_bytes()
     fakes = SimulatedServers(installation.version, {1: read(before)})
@@ -445,7 +439,7 @@ def test_simulator_snapshot_matches_real_snapshot(
     assert isinstance(simulated_snapshot, Json)
     assert isinstance(real_snapshot, Json)
     tables = normalize(replay([real_snapshot]))
-    assert sum(len(rows) for rows in tables.values()) > 30
+    search.count(many_rows=sum(len(rows) for rows in tables.values()) > 30)
     assert normalize(replay([simulated_snapshot])) == tables
     assert json.loads(simulated_snapshot)[0] == json.loads(real_snapshot)[0]
 

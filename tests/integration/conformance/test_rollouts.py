@@ -2,36 +2,60 @@
 
 from __future__ import annotations
 
+import json
 from unittest import mock
 
 import pytest
 
 from fake_kube.daemonset import DaemonSetController
 from tests.support.conformance.kube.rollouts.cases import CASES
-from tests.support.conformance.kube.rollouts.generator import FAMILIES, generate_script
+from tests.support.conformance.kube.rollouts.generator import FAMILIES, dump_script, generate_script, load_script
 from tests.support.conformance.kube.rollouts.history import Script
 from tests.support.conformance.kube.rollouts.model import find_difference, simulate
 from tests.support.conformance.kube.rollouts.real import start_control_plane
 from tests.support.lab.real_kubernetes import needs_real_kubernetes
 
 VERSION = (1, 34)
-NIGHTLY = pytest.mark.needs_old_api_servers
+
+
+def compare_with_real_rollouts(search, older: str, *, count: int, length: int) -> None:
+    """Compare the fixed cases, and the ``count`` scripts of a state. They share the slow start of a control plane."""
+    with start_control_plane(older) as plane:
+        if search.is_stored:
+            scripts = [load_script(stored) for stored in search.keep("scripts", list)]
+        else:
+            scripts = [generate_script(search.seed * count + index, length, plane.version) for index in range(count)]
+        histories = plane.run([*CASES, *scripts])
+    fixed, generated = histories[: len(CASES)], histories[len(CASES) :]
+    # The actions of a new script depend on the controllers, so they are known only after the run.
+    search.keep("scripts", lambda: [dump_script(history) for history in generated])
+    differences = [str(found) for history in fixed if (found := find_difference(history, plane.version))]
+    assert not differences, "\n\n".join(differences)
+    for history in generated:
+        if found := find_difference(history, plane.version):
+            search.expect(False, f"{found}\nthe model differs in {history.name}, at step {found.index}")
 
 
 @needs_real_kubernetes
-@pytest.mark.parametrize(
-    ("older", "count", "length"),
-    [
-        pytest.param("", 24, 18, id="sample", marks=pytest.mark.needs_api_server),
-        *(pytest.param(older, 48, 26, id=older or "newest", marks=NIGHTLY) for older in ("", "1.31", "1.25", "1.23")),
-    ],
-)
-def test_model_reproduces_real_rollouts(older: str, count: int, length: int, ovn_seed: int) -> None:
-    with start_control_plane(older) as plane:
-        generated = [generate_script(ovn_seed + index, length, plane.version) for index in range(count)]
-        histories = plane.run([*CASES, *generated])
-    differences = [str(found) for history in histories if (found := find_difference(history, plane.version))]
-    assert not differences, "\n\n".join(differences)
+@pytest.mark.needs_api_server
+@pytest.mark.search("rollouts", sample=1, new=1)
+def test_model_reproduces_real_rollouts(search) -> None:
+    compare_with_real_rollouts(search, "", count=24, length=18)
+
+
+@needs_real_kubernetes
+@pytest.mark.needs_old_api_servers
+@pytest.mark.search("long-rollouts", sample=0, new=4)
+def test_model_reproduces_long_rollouts_of_each_release(search) -> None:
+    release = search.cycle("release", ["newest", "1.31", "1.25", "1.23"])
+    compare_with_real_rollouts(search, "" if release == "newest" else release, count=48, length=26)
+
+
+@pytest.mark.parametrize("seed", range(len(FAMILIES)))
+def test_stored_script_repeats_its_history(seed: int) -> None:
+    history = simulate(generate_script(seed, 18, VERSION), VERSION)
+    stored = json.loads(json.dumps(dump_script(history)))
+    assert simulate(load_script(stored), VERSION) == history
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)

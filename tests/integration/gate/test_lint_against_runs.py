@@ -23,12 +23,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
-from tests.support.truth.seeds import shift_number
 
 SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
 RUNBOOKS = RUNBOOKS_DIR / "literal"
 NAMES = ["in-first.sh", "out-of-five.sh"]
-SEEDS = range(1, 9)
 
 
 def mutate(text: str, seed: int) -> str:
@@ -42,23 +40,21 @@ def mutate(text: str, seed: int) -> str:
     return "\n".join(lines) + "\n"
 
 
-@pytest.mark.sampled("lint against runs", 12)
+@pytest.mark.search("lint-against-runs", sample=1, new=16)
 @pytest.mark.skipif(bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}")
 @needs_kubectl
-@pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("name", NAMES)
-def test_harmful_script_always_has_lint_error(
-    tmp_path: Path, name: str, seed: int, pytestconfig: pytest.Config
-) -> None:
-    seed = shift_number(seed, pytestconfig)
+def test_harmful_script_always_has_lint_error(tmp_path: Path, search) -> None:
+    name = search.cycle("name", NAMES)
+    script = search.keep("script", lambda: mutate((RUNBOOKS / name).read_text(encoding="utf-8"), search.seed))
     path = tmp_path / name
-    path.write_text(mutate((RUNBOOKS / name).read_text(encoding="utf-8"), seed), encoding="utf-8")
+    path.write_text(script, encoding="utf-8")
     run = scripts.run_script(path, scripts.infer_program_cluster(path, ClusterSpec(spares=1)))
     data = path.read_bytes()
     clean = bool(runbook.infer_clusters(data, name)) and all(
         finding.level != ERROR for finding in lint_parsable_parts(data, name)
     )
-    assert not (clean and run.has_harmed_cluster), f"{path.read_text()}\n{run.failures}"
+    search.count(harmful=run.has_harmed_cluster, clean=clean)
+    assert not (clean and run.has_harmed_cluster), f"{script}\n{run.failures}"
 
 
 CORRECT_NODE_IPS = "NODE_IPS=192.168.70.1,192.168.70.2,192.168.70.3,192.168.70.4"

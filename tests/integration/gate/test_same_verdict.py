@@ -2,35 +2,51 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.rehearsal.verdict import Verdict
 from tests.support.generated.forms import (
     Operation,
     Procedure,
+    dump_procedure,
     find_disagreements,
     find_unsafe_forms,
     generate,
+    is_false_pass,
     load_procedure,
+    run_forms,
 )
-from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
-from tests.support.truth.seeds import shift_number
+from tests.support.known_failures import KnownFailure, stored_cases
 
 SPEC = ClusterSpec(members=3, versions=TODAY)
 FIRST, SECOND, THIRD = SPEC.node_names()
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.sampled("forms of a procedure", 8)
-@pytest.mark.parametrize("seed", range(32))
-def test_generated_procedure_gets_same_safety_verdict_in_every_form(tmp_path, seed: int, pytestconfig) -> None:
-    procedure = generate(shift_number(seed, pytestconfig))
-    assert find_unlisted("forms", find_disagreements(procedure, tmp_path)) == [], procedure
+@pytest.mark.search("forms", sample=4, new=32)
+def test_generated_procedure_gets_same_safety_verdict_in_every_form(tmp_path, search) -> None:
+    procedure = load_procedure(search.keep("procedure", lambda: dump_procedure(generate(search.seed))))
+    for disagreement in find_disagreements(procedure, tmp_path):
+        assert not disagreement.is_false_pass, (disagreement.signature, procedure)
+        search.expect(False, disagreement.signature)
 
 
 @pytest.mark.parametrize("failure", stored_cases("forms"))
 def test_stored_procedure_gets_same_safety_verdict_in_every_form(tmp_path, failure: KnownFailure) -> None:
-    failure.raise_if_reproduced(find_disagreements(load_procedure(failure.state), tmp_path))
+    disagreements = find_disagreements(load_procedure(failure.state), tmp_path)
+    assert not any(disagreement.is_false_pass for disagreement in disagreements), disagreements
+    failure.raise_if_reproduced(disagreement.signature for disagreement in disagreements)
+
+
+def test_pass_is_false_only_if_form_sent_unsafe_action(tmp_path) -> None:
+    procedure = Procedure(SPEC, (Operation("delete", THIRD, 30, False),), "node-loss", SECOND, 0)
+    runs = run_forms(procedure, tmp_path)
+    passed = replace(runs["script.sh"], summary=replace(runs["script.sh"].summary, verdict=Verdict.DONE))
+    assert is_false_pass(runs["python"], passed, 0)
+    assert not is_false_pass(runs["python"], replace(passed, actions=[]), 0)
 
 
 @pytest.mark.parametrize("is_checked", [False, True])

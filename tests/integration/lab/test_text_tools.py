@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import shlex
 import shutil
+from functools import partial
 
 import pytest
 
-from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
-from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, Comparison, compare, compare_generated
-from tests.support.truth.seeds import shift_number
+from tests.support.known_failures import KnownFailure, stored_cases
+from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, Comparison, compare, generate
 
 pytestmark = pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")
-COMMANDS_PER_CASE = 100
 
 
 @pytest.mark.parametrize(
@@ -70,11 +69,11 @@ def test_stored_command_matches_or_is_declined(failure: KnownFailure) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.sampled("text tools", 20)
-@pytest.mark.parametrize("first_seed", range(0, 20 * COMMANDS_PER_CASE, COMMANDS_PER_CASE))
-def test_generated_commands_match_or_are_declined(first_seed: int, pytestconfig: pytest.Config) -> None:
-    first_seed = shift_number(first_seed, pytestconfig)
+@pytest.mark.search("text-tools", sample=100, new=2000, at_least={"awk": 0.4, "sed": 0.5, "grep": 0.7})
+def test_generated_commands_match_or_are_declined(search) -> None:
+    """A state has one command for each tool. It counts for a tool if the results are the same."""
     for tool in TOOLS:
-        comparisons = [compare_generated(tool, first_seed + offset) for offset in range(COMMANDS_PER_CASE)]
-        assert find_unlisted("text-tools", describe_differences(comparisons)) == []
-        assert sum(comparison.outcome == SAME for comparison in comparisons) > COMMANDS_PER_CASE / 3
+        comparison = compare(*search.keep(tool, partial(generate, tool, search.seed)))
+        search.count(**{tool: comparison.outcome == SAME})
+        for difference in describe_differences([comparison]):
+            search.expect(False, difference)

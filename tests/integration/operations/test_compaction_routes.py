@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from contextlib import closing
 from dataclasses import replace
 
@@ -140,7 +139,7 @@ def test_recovery_waits_for_leader_that_restarts_after_its_compaction(monkeypatc
 @pytest.mark.parametrize("is_killed", [False, True], ids=["apply", "resume"])
 def test_offline_restore_compacts_every_member(is_killed, tmp_path, monkeypatch):
     with open_simulated_cluster(ClusterSpec(members=3, versions=RECENT), 5, tmp_path, monkeypatch) as cluster:
-        Workload(cluster, random.Random(0)).start()
+        Workload(cluster).start()
         lab, operators = cluster.lab, Operators(cluster.lab, tmp_path, monkeypatch)
         command = ["apply", "restore", str(cluster.back_up()), "--offline", "--yes"]
         if is_killed:

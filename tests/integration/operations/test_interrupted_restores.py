@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import random
 import re
 from pathlib import Path
 
@@ -32,7 +31,7 @@ NEW_FIELDS = ("backup_digest", "method", "old_cluster_id", "has_changed_files", 
 def cluster(tmp_path, monkeypatch):
     """A cluster whose pods have changed since ``cluster.backup`` was taken."""
     with open_simulated_cluster(SPEC, 3, tmp_path, monkeypatch) as opened:
-        opened.workload = Workload(opened, random.Random(0))
+        opened.workload = Workload(opened)
         opened.workload.start()
         opened.backup = opened.back_up()
         opened.workload.diverge()

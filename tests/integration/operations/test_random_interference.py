@@ -1,14 +1,12 @@
 """Tests that inject interference at a random step of a change, using the Kubernetes executor on a simulated cluster.
 
-Writes must continue, no row may be lost, and rerunning the command must finish a stopped run. Each seed selects one
-deterministic case.
+Writes must continue, no row may be lost, and rerunning the command must finish a stopped run.
 """
 
 from __future__ import annotations
 
-import random
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
@@ -33,7 +31,6 @@ from harness.runner.session import MonitoredExecutor
 from tests.support.cli import error_message
 from tests.support.operations.backend_adapter import RECENT, connect_kube_executor
 from tests.support.operations.operators import Operators
-from tests.support.truth.seeds import shift_number
 
 NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
@@ -108,13 +105,28 @@ def refusing(status: int, seconds: float) -> Callable[[SimulatedExecutor, Kubern
     return begin
 
 
-KINDS = (image, pause, resume, label, slow, lock, clock, refusing(409, 20.0), refusing(0, 120.0))
+KINDS = {
+    "image": image,
+    "pause": pause,
+    "resume": resume,
+    "label": label,
+    "slow": slow,
+    "lock": lock,
+    "clock": clock,
+    "conflicts": refusing(409, 20.0),
+    "api-outage": refusing(0, 120.0),
+}
 
 
-@pytest.mark.parametrize("seed", range(len(KINDS)))
-def test_change_finishes_despite_interference(seed: int, tmp_path: Path, pytestconfig: pytest.Config) -> None:
-    rng = random.Random(shift_number(seed, pytestconfig))
-    interfere, (members, verb, node, spare) = KINDS[seed % len(KINDS)], rng.choice(CHANGES)
+def choose_by_fraction(search, options: Sequence[Any]) -> Any:
+    """Choose among the steps of a plan. The state stores a fraction, which stays valid if the plan changes."""
+    return options[int(search.rng.random() * len(options))]
+
+
+@pytest.mark.search("interference", sample=9, new=9, at_least={"injected": 0.75})
+def test_change_finishes_despite_interference(search, tmp_path: Path) -> None:
+    interfere = KINDS[search.cycle("interference", list(KINDS))]
+    members, verb, node, spare = search.rng.choice(CHANGES)
     request, undo, ends = PlanRequest("guarded", verb, node, spare), [], []
     spec = ClusterSpec(members=members, spares=1, versions=RECENT)
     with closing(SimulatedExecutor(spec)) as lab:
@@ -126,7 +138,7 @@ def test_change_finishes_despite_interference(seed: int, tmp_path: Path, pytestc
                 if plan.refusals and "--reconcile" in plan.refusals[0].todo:
                     plan = build_plan(replace(request, mend=True), real.view(), real.files)
                 released = next(n for n, step in enumerate(plan.steps, 1) if isinstance(step, ResumeRollout))
-                at = rng.randrange(2, released) if not ends else 0
+                at = choose_by_fraction(search, range(2, released)) if not ends else 0
 
                 def watch(now: Progress, at: int = at, real: KubernetesExecutor = real) -> None:
                     if now.kind == "started" and now.number == at:
@@ -136,58 +148,71 @@ def test_change_finishes_despite_interference(seed: int, tmp_path: Path, pytestc
                 ends.append(attempt.outcome if attempt.outcome == "done" else attempt.reason)
                 if attempt.outcome != "done":
                     lab.sleep(300.0)  # An operator needs time to notice that the run has stopped.
-                    undo[0]()
+                    undo_interference(undo)
                 real.lock.release()
-        assert undo, "the interference was never injected"
-        assert ends[-1] == "done", ends
-        with pytest.raises(NothingToDo):
-            build_plan(request, lab.view(), lab.files)
-        assert_unharmed(lab, interfere)
+        has_finished = ends[-1] == "done"
+        if has_finished:
+            with pytest.raises(NothingToDo):
+                build_plan(request, lab.view(), lab.files)
+        assert_unharmed(lab, interfere, has_finished=has_finished)
+        search.count(injected=undo)
+        search.expect(undo, "the interference was never injected")
+        search.expect(has_finished, f"the change did not finish: {ends}")
 
 
-def assert_unharmed(lab: SimulatedExecutor, interference: object) -> None:
+def undo_interference(undo: list[Undo]) -> None:
+    """End the interference, unless the run stopped before it was injected."""
+    if undo:
+        undo[0]()
+
+
+def assert_unharmed(lab: SimulatedExecutor, interference: object, *, has_finished: bool) -> None:
+    """Check the writes and the rows. If ovnswap reported success, also check that the cluster is healthy."""
     view, central = lab.view(), lab.view().workload(CENTRAL)
-    assert health.all_problems(view) == []
-    assert central is not None
-    assert (central.paused, central.replicas) == (False, len(view.node_ips))
+    if has_finished:
+        assert health.all_problems(view) == []
+        assert central is not None
+        assert (central.paused, central.replicas) == (False, len(view.node_ips))
     lab.sleep(60.0)
     history = lab.client().stop()
     for database in DATABASES:
         limit = SLOW_SB_STALL if interference is slow and database is Database.SB else STALL
         assert history.stalls(database, limit) == ()
-        kept = [lab.rows(database, member.name) or frozenset() for member in view.labelled()]
+        if has_finished:
+            nodes = [member.name for member in view.labelled()]
+        else:
+            # During a change, a labeled node may not have joined yet.
+            leader = lab.view().leader(database)
+            assert leader is not None, f"{database} has no leader"
+            nodes = [leader[0]]
+        kept = [lab.rows(database, node) or frozenset() for node in nodes]
         assert all(rows.issuperset(history.acknowledged(database)) for rows in kept)
 
 
-@pytest.mark.sampled("interference with a run that was killed", 3)
-@pytest.mark.parametrize("seed", range(len(KINDS)))
-@pytest.mark.parametrize("command", ["resume", "abort --back"])
+@pytest.mark.search("interference-after-kill", sample=6, new=18, at_least={"injected": 0.75})
 def test_killed_run_is_resumed_or_rolled_back_despite_interference(
-    command: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pytestconfig: pytest.Config
+    search, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rng, flags, undo, prepare = (
-        random.Random(f"{command} {shift_number(seed, pytestconfig)}"),
-        ("--yes", "--no-writes"),
-        [],
-        operate.acquire_lock,
-    )
-    members, verb, node, spare = rng.choice((*CHANGES, (5, "replace", f"{NODE}5", f"{NODE}6")))
+    command = search.cycle("command", ["resume", "abort --back"])
+    interfere = KINDS[search.cycle("interference", list(KINDS))]
+    flags, undo, prepare = ("--yes", "--no-writes"), [], operate.acquire_lock
+    members, verb, node, spare = search.rng.choice((*CHANGES, (5, "replace", f"{NODE}5", f"{NODE}6")))
     with closing(SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=RECENT))) as lab:
         operators, request = Operators(lab, tmp_path, monkeypatch), PlanRequest("guarded", verb, node, spare)
         before, steps = (
             {member.name for member in lab.view().labelled()},
             build_plan(request, lab.view(), lab.files).steps,
         )
-        title = rng.choice([step.title for step in steps if isinstance(step, RollNextPod)])
+        title = choose_by_fraction(search, [step.title for step in steps if isinstance(step, RollNextPod)])
         lab.client().start()
         operators.killed_at(title, "apply", *request.subject.split(), *flags)
-        at = rng.randrange(2, 6)
+        at = search.rng.randrange(2, 6)
 
         def interfered(real: KubernetesExecutor, *arguments: Any, **options: Any) -> lease.LeaseLock:
             def begins(lock: lease.LeaseLock, text: str) -> None:
                 step.fset(lock, text)
                 if text.startswith(f"{at}/") and not undo:
-                    undo.append(KINDS[seed](lab, real))
+                    undo.append(interfere(lab, real))
 
             monkeypatch.setattr(lease.LeaseLock, "current_step", property(step.fget, begins))
             return prepare(real, *arguments, **options)
@@ -195,16 +220,20 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
         step = lease.LeaseLock.current_step
         monkeypatch.setattr(operate, "acquire_lock", interfered)
         ended = operators.type(*command.split(), *flags)
-        assert undo, ended.output
+        search.count(injected=undo)
+        search.expect(undo, f"{ended.output}\n{command}: the interference was never injected")
         if ended.exit_code:
             lab.sleep(300.0)  # An operator needs time to notice that the run has stopped.
-            undo[0]()
+            undo_interference(undo)
             is_through = "all steps completed" in error_message(ended)  # Only the final check failed.
             ended = operators.type("status") if is_through else operators.type(*command.split(), *flags)
-        assert ended.exit_code == 0, ended.output
-        after = before if command != "resume" else before ^ {node, spare} - {""}
-        assert {lab.view().name_at(host) for host in health.all_member_hosts(lab.view())} == after
-        assert_unharmed(lab, KINDS[seed])
+        has_finished = ended.exit_code == 0
+        if has_finished:
+            after = before if command != "resume" else before ^ {node, spare} - {""}
+            assert {lab.view().name_at(host) for host in health.all_member_hosts(lab.view())} == after
+        assert_unharmed(lab, interfere, has_finished=has_finished)
+        assert "internal error" not in ended.stderr, ended.output
+        search.expect(has_finished, f"{ended.output}\n{command} did not finish: exit code {ended.exit_code}")
 
 
 def wipe(lab: SimulatedExecutor, node: str) -> None:

@@ -13,11 +13,10 @@ import pytest
 
 from tests.support.conformance import ovs_installations
 from tests.support.kept_rows import routes
-from tests.support.kept_rows.histories import find_gap, start_history
+from tests.support.kept_rows.histories import find_gap, generate_events, generate_picks, start_history
 from tests.support.kept_rows.servers import without_uuids
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
-HISTORIES = 48
 
 
 @pytest.fixture
@@ -45,29 +44,25 @@ def check_member(member, directory):
         assert routes.recover(member.file) == committed
 
 
-def check_history(directory, seed):
-    with start_history(directory, seed) as history:
-        history.run_random_events()
-        print(f"seed {seed}: {', '.join(history.events)}")
+def check_history(directory, search):
+    events = search.keep("events", lambda: generate_events(search.seed))
+    print(events)
+    with start_history(directory, search.keep("picks", lambda: generate_picks(search.seed))) as history:
+        history.run_events(events)
         for member in history.servers:
             check_member(member, directory)
 
 
-@pytest.fixture
-def seed(request, number):
-    """The seed of the history. ``--ovn-seed`` selects other histories."""
-    return (request.config.getoption("ovn_seed") or 0) * HISTORIES + number
-
-
-@pytest.mark.parametrize("number", range(HISTORIES))
-def test_backups_and_recoveries_keep_every_row_after_random_history(directory, seed):
-    check_history(directory, seed)
+@pytest.mark.unsampled  # Otherwise the sample of the real-server tests would leave only one of these states.
+@pytest.mark.search("kept-rows", sample=6, new=48)
+def test_backups_and_recoveries_keep_every_row_after_random_history(directory, search):
+    check_history(directory, search)
 
 
 @pytest.mark.needs_other_ovs
 @pytest.mark.parametrize("suite", ovs_installations.SUITES)
-@pytest.mark.parametrize("number", range(HISTORIES))
-def test_backups_and_recoveries_keep_every_row_on_other_ovs_releases(directory, seed, suite, monkeypatch):
+@pytest.mark.search("kept-rows", sample=6, new=48)
+def test_backups_and_recoveries_keep_every_row_on_other_ovs_releases(directory, search, suite, monkeypatch):
     ovs_installations.require_installation(suite)
     monkeypatch.setenv("PATH", f"{ovs_installations.directory(suite) / 'bin'}:{os.environ['PATH']}")
-    check_history(directory, seed)
+    check_history(directory, search)

@@ -11,6 +11,7 @@ import random
 import shutil
 import subprocess
 from contextlib import closing, suppress
+from itertools import cycle, islice
 
 import pytest
 
@@ -22,11 +23,12 @@ from harness.operations._restore_difference import with_comparison
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestoreBackup, StageBackup
 from tests.support.kept_rows.servers import call, wait_until
-from tests.support.truth.seeds import shift_number
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 NB, SB = Database.NB, Database.SB
 SWITCHES = ("ls0", "ls1", "ls2")
+PORTS = [f"pod{number}" for number in range(12)]
+COMPRESSIONS = {"none": bytes, "gzip": gzip.compress, "xz": lzma.compress}
 
 
 class Network:
@@ -34,11 +36,10 @@ class Network:
 
     def __init__(self, lab):
         self.lab = lab
-        self.ports = [f"pod{number}" for number in range(12)]
         self.ctl(NB, " -- ".join(f"ls-add {name}" for name in SWITCHES) + " -- lr-add router -- pg-add group")
-        self.ctl(NB, " -- ".join(f"lsp-add {SWITCHES[n % 3]} {port}" for n, port in enumerate(self.ports)))
+        self.ctl(NB, " -- ".join(f"lsp-add {SWITCHES[n % 3]} {port}" for n, port in enumerate(PORTS)))
         self.ctl(NB, "--wait=sb sync")
-        self.ctl(SB, "chassis-add node geneve 192.0.2.1" + "".join(f" -- lsp-bind {port} node" for port in self.ports))
+        self.ctl(SB, "chassis-add node geneve 192.0.2.1" + "".join(f" -- lsp-bind {port} node" for port in PORTS))
 
     def socket(self, database, node=""):
         node = node or self.lab.wait(lambda: self.lab.view().leader(database), 600, "a leader")[0]
@@ -78,37 +79,47 @@ class Network:
         self.lab.wait(lambda: not build_plan(_request(path), self.lab.view(), self.lab.files).refusals, 600, "health")
         return build_plan(with_comparison(_request(path, **options), self.lab), self.lab.view(), self.lab.files)
 
-    def change_randomly(self, rng):
-        """Make one random change, which may be invalid. Return the port that it may have deleted, moved or renamed."""
-        port, other, switch = *rng.sample(self.ports, 2), rng.choice(SWITCHES)
-        n = rng.randrange(1, 4)
-        harmless = (
-            f"lsp-add {switch} new{n}",
-            f"lsp-del new{n}",
-            f"lsp-set-addresses {port} 0a:00:00:00:00:0{n}",
-            f"lsp-set-addresses {port}",
-            f"set Logical_Switch_Port {port} external_ids:k{n}=é'$x{rng.random()} enabled=true",
-            f"clear Logical_Switch_Port {port} external_ids enabled",
-            f"pg-set-ports group {port} {other}",  # These are weak references.
-            f"acl-add {switch} to-lport {n} ip drop",  # An ACL is deleted with its last reference.
-            f"acl-del {switch}",
-            f"create Address_Set name=set{n}",
-            f"destroy Address_Set set{n} -- create Address_Set name=set{n}",  # The name is an index.
-            f"destroy Address_Set set{n}",
-            f"lb-add lb{n} 10.96.0.{n}:80 10.16.0.{n}:80 -- ls-lb-add {switch} lb{n}",
-            f"lb-del lb{n}",
-            f"lr-route-add router 10.{n}.0.0/16 192.0.2.{n}",
-            "lr-route-del router",
-            f"set Logical_Router router name=router external_ids:k={n}",
-            f"set NB_Global . name=name{n} ipsec=true",
-            'set NB_Global . name="" ipsec=false',
-        )
-        if rng.random() < 0.85:
-            self.ctl(NB, rng.choice(harmless), check=False)
-            return None
-        disruptive = (f"lsp-del {port}", f"lsp-del {port} -- lsp-add {switch} {port}")
-        self.ctl(NB, rng.choice(disruptive), check=False)
-        return port
+    def change(self, changes):
+        """Make the changes of :func:`_generate_change`, and return the ports that they may have disrupted."""
+        for line, _ in changes:
+            self.ctl(NB, line, check=False)
+        return {port for _, port in changes}
+
+
+def _generate_change(rng):
+    """Return a random command, which may be invalid, and the port that it may delete or move, or else None."""
+    port, other, switch = *rng.sample(PORTS, 2), rng.choice(SWITCHES)
+    n = rng.randrange(1, 4)
+    harmless = (
+        f"lsp-add {switch} new{n}",
+        f"lsp-del new{n}",
+        f"lsp-set-addresses {port} 0a:00:00:00:00:0{n}",
+        f"lsp-set-addresses {port}",
+        f"set Logical_Switch_Port {port} external_ids:k{n}=é'$x{rng.random()} enabled=true",
+        f"clear Logical_Switch_Port {port} external_ids enabled",
+        f"pg-set-ports group {port} {other}",  # These are weak references.
+        f"acl-add {switch} to-lport {n} ip drop",  # An ACL is deleted with its last reference.
+        f"acl-del {switch}",
+        f"create Address_Set name=set{n}",
+        f"destroy Address_Set set{n} -- create Address_Set name=set{n}",  # The name is an index.
+        f"destroy Address_Set set{n}",
+        f"lb-add lb{n} 10.96.0.{n}:80 10.16.0.{n}:80 -- ls-lb-add {switch} lb{n}",
+        f"lb-del lb{n}",
+        f"lr-route-add router 10.{n}.0.0/16 192.0.2.{n}",
+        "lr-route-del router",
+        f"set Logical_Router router name=router external_ids:k={n}",
+        f"set NB_Global . name=name{n} ipsec=true",
+        'set NB_Global . name="" ipsec=false',
+    )
+    if rng.random() < 0.85:
+        return rng.choice(harmless), None
+    return rng.choice((f"lsp-del {port}", f"lsp-del {port} -- lsp-add {switch} {port}")), port
+
+
+def _generate_rounds(seed, count):
+    """Return the changes before and after each of ``count`` backups."""
+    rng = random.Random(seed)
+    return [{when: [_generate_change(rng) for _ in range(20)] for when in ("before", "after")} for _ in range(count)]
 
 
 def _request(path, **options):
@@ -133,29 +144,28 @@ def _assert_members_have(network, expected):
         assert _without_port_status(network.rows(NB, node)) == expected
 
 
-@pytest.mark.parametrize("seed", range(4))
-@pytest.mark.parametrize("offline", [False, True])
-def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(
-    network, tmp_path, seed, offline, pytestconfig
-):
-    seed = shift_number(seed, pytestconfig)
-    rng, path, touched = random.Random(seed), tmp_path / "nb.backup", set()
-    for _ in range(1 if offline else 4):
-        touched |= {network.change_randomly(rng) for _ in range(20)}
+@pytest.mark.search("restored-rows", sample=1, new=8, at_least={"has_untouched_port": 0.75})
+def test_restore_returns_every_row_and_keeps_bindings_of_untouched_ports(network, tmp_path, search):
+    offline = search.cycle("offline", [False, True])
+    compress = COMPRESSIONS[search.cycle("compression", list(COMPRESSIONS))]
+    path, touched = tmp_path / "nb.backup", set()
+    for changes in search.keep("rounds", lambda: _generate_rounds(search.seed, 1 if offline else 4)):
+        touched |= network.change(changes["before"])
         bindings = network.bindings()
         expected = _without_port_status(network.back_up(path))
-        path.write_bytes((bytes, gzip.compress, lzma.compress)[seed % 3](path.read_bytes()))
-        touched |= {network.change_randomly(rng) for _ in range(20)}
+        path.write_bytes(compress(path.read_bytes()))
+        touched |= network.change(changes["after"])
         network.ctl(NB, "--wait=sb sync")
-        assert _without_port_status(network.rows(NB)) != expected
+        if _without_port_status(network.rows(NB)) == expected:
+            continue  # There is nothing to restore.
         plan = network.plan(path, offline=offline)
         assert any(isinstance(step, StageBackup) for step in plan.steps) == offline
         run(network.lab, plan)
         _assert_members_have(network, expected)
         after = network.bindings()
         assert after.keys() == bindings.keys()
-        untouched = [port for port in network.ports if port not in touched]
-        assert untouched
+        untouched = [port for port in PORTS if port not in touched]
+        search.count(has_untouched_port=untouched)
         assert [after[port] for port in untouched] == [bindings[port] for port in untouched]
         assert all(after[port][1][0] == "uuid" for port in untouched), "the ports must have a chassis"
 
@@ -235,16 +245,17 @@ def test_restore_commits_first_attempt_and_keeps_concurrent_pod_changes(network,
     assert rows["pod9"]["addresses"] == "unknown"
 
 
-@pytest.mark.parametrize("seed", range(4))
-def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, seed, pytestconfig):
+@pytest.mark.search("restore-during-writes", sample=1, new=4, at_least={"retried": 0.5})
+def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, search):
     """The writes correspond to five changes a second, with 30 s for the copy and 1 s for each further attempt."""
-    seed = shift_number(seed, pytestconfig)
-    rng, path, latest = random.Random(seed), tmp_path / "nb.backup", {}
+    rng, path, latest = random.Random(search.seed), tmp_path / "nb.backup", {}
+    # Each change is a pod's number, and whether the pod exists afterwards. The number of attempts is not known yet.
+    changes = cycle(search.keep("changes", lambda: [(rng.randrange(150), rng.random() < 0.7) for _ in range(600)]))
 
     def change_pods(count):
-        for number in rng.choices(range(150), k=count):
+        for number, exists in islice(changes, count):
             port = f"web{number}"
-            latest[port] = rng.random() < 0.7
+            latest[port] = exists
             line = f"--if-exists lsp-del {port} -- remove Address_Set set addresses {port}"
             if latest[port]:
                 line += f" -- --id=@p create Logical_Switch_Port name={port} -- add Port_Group group ports @p"
@@ -263,7 +274,8 @@ def test_restore_commits_once_while_pods_change(network, tmp_path, monkeypatch, 
     change_pods(150)
     latest.clear()
     commits = _restore_with_writes(network, path, monkeypatch, lambda attempt: change_pods(5 if attempt else 150))
-    assert commits.count(True) == 1 < len(commits)
+    assert commits.count(True) == 1
+    search.count(retried=len(commits) > 1)
     rows = _rows_by_name(network)
     assert {port for port, exists in latest.items() if exists} <= rows.keys()
     for name in {"lost", *(f"web{number}" for number in range(150))} - latest.keys():

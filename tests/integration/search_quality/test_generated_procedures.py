@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
@@ -19,39 +20,32 @@ from tests.support.cli import ovnswap
 from tests.support.generated import checks, procedures
 from tests.support.generated.oracle import FileOracle
 
-PROCEDURES = 60
 A, B, C, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
 
-@pytest.fixture(params=range(PROCEDURES))
-def seed(request) -> int:
-    """The seed of the procedure. ``--ovn-seed`` selects other procedures."""
-    return (request.config.getoption("ovn_seed") or 0) * PROCEDURES + request.param
+@pytest.mark.search("generated-forks", sample=5, new=60, at_least={"compared": 0.5})
+def test_forked_runs_match_fresh_runs(search):
+    search.count(compared=checks.check_forked_runs_match_fresh_runs(search) == "compared")
 
 
-@pytest.mark.sampled("generated", 12)
-def test_forked_runs_match_fresh_runs(seed):
-    assert checks.check_forked_runs_match_fresh_runs(seed)
+@pytest.mark.search("generated-replays", sample=3, new=60, at_least={"replayed": 0.3})
+def test_replay_command_matches_gate(search):
+    search.count(replayed=checks.check_replay_command_matches_gate(search) == "replayed")
 
 
-@pytest.mark.sampled("generated", 20)
-def test_replay_command_matches_gate(seed):
-    assert checks.check_replay_command_matches_gate(seed)
+@pytest.mark.search("generated-saved-plans", sample=6, new=60)
+def test_saved_plan_matches_function_at_any_pace(search):
+    search.count(**{checks.check_saved_plan_matches_function(search): True})
 
 
-@pytest.mark.sampled("generated", 10)
-def test_saved_plan_matches_function_at_any_pace(seed):
-    assert checks.check_saved_plan_matches_function(seed)
+@pytest.mark.search("generated-oracle", sample=6, new=60)
+def test_oracle_finds_no_unreported_loss_in_passed_run(search):
+    search.count(harmful=checks.check_oracle_finds_nothing_in_passed_run(search) != "no loss")
 
 
-@pytest.mark.sampled("generated", 10)
-def test_oracle_finds_no_unreported_loss_in_passed_run(seed):
-    assert checks.check_oracle_finds_nothing_in_passed_run(seed)
-
-
-@pytest.mark.sampled("generated", 6)
-def test_check_never_says_go_if_fault_free_run_loses_quorum(seed):
-    assert checks.check_go_implies_quorum(seed)
+@pytest.mark.search("generated-go", sample=10, new=60, at_least={"go": 0.15})
+def test_check_never_says_go_if_fault_free_run_loses_quorum(search):
+    search.count(go=checks.check_go_implies_quorum(search) == "GO")
 
 
 # -- procedures on which a verdict was once wrong ---------------------------------------------------------------------
@@ -91,7 +85,7 @@ def test_oracle_measures_outage_and_finds_wiped_rows():
 
 @pytest.mark.slow
 def test_oracle_check_fails_if_quorum_loss_is_not_reported(monkeypatch):
-    monkeypatch.setattr(checks, "build_case", lambda _seed: Case(PlanRequest("documented", "remove", B)))
+    monkeypatch.setattr(checks, "load_case", lambda _search: Case(PlanRequest("documented", "remove", B)))
     monkeypatch.setattr(WorstMargin, "on_quorum", lambda _self, _sample: None)
     with pytest.raises(AssertionError):
-        checks.check_oracle_finds_nothing_in_passed_run(0)
+        checks.check_oracle_finds_nothing_in_passed_run(SearchCase(0))

@@ -6,6 +6,7 @@ import argparse
 import sys
 from collections import Counter
 
+from ci.searches.state import SearchCase
 from tests.support.generated.checks import CHECKS
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -19,7 +20,10 @@ for check in (check for check in CHECKS if options.check in check.__name__):
     outcomes = Counter[str]()
     for seed in range(options.first, options.first + options.count):
         try:
-            outcomes[check(seed)] += 1
+            search = SearchCase(seed)
+            outcome = check(search)
+            assert not search.other_failures, search.other_failures
+            outcomes[outcome] += 1
         except Exception as error:
             has_failed = True
             outcomes["FAILED"] += 1

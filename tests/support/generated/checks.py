@@ -1,4 +1,7 @@
-"""The properties that ovnswap's verdicts must have on every procedure. Each check returns a word for its outcome."""
+"""The properties that ovnswap's verdicts must have on every procedure.
+
+Each check takes one state of a search, and returns a word for its outcome.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ import shlex
 from contextlib import closing
 from dataclasses import replace
 
+from ci.searches.state import SearchCase
 from harness.cluster import Database
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.procedures.plan import load
@@ -17,11 +21,12 @@ from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.single_run import RehearsalRun, Verdict
+from harness.rehearsal.single_run import RehearsalRun, RunSummary, Verdict
 from tests.support.cli import ovnswap
 from tests.support.generated import procedures
 from tests.support.generated.oracle import FileOracle
 
+VERSIONS = {"example": EXAMPLE_VERSIONS, "today": TODAY}
 PACES = (0.0, 7.0, 45.0, 240.0)
 MEASUREMENT_ERROR = 0.5
 """The seconds by which two measurements of an outage may differ, because a record takes time to reach each file."""
@@ -29,12 +34,35 @@ MEASUREMENT_ERROR = 0.5
 
 def build_case(seed: int) -> Case:
     """Return the fault-free case of the procedure ``seed``, on a cluster that the seed selects too."""
-    choices, verb = random.Random(f"cluster {seed}"), procedures.verb_of(seed)
+    return _to_case(procedures.name_of(seed), procedures.verb_of(seed), _generate_cluster(seed))
+
+
+def load_case(search: SearchCase) -> Case:
+    """Return the fault-free case of a state."""
+    name, verb = _load_procedure(search)
+    return _to_case(name, verb, search.keep("cluster", lambda: _generate_cluster(search.seed)))
+
+
+def _load_procedure(search: SearchCase) -> tuple[str, str]:
+    """Return the name and the verb of the state's procedure."""
+    recipe = search.keep("procedure", lambda: procedures.generate(search.seed))
+    return procedures.register(recipe), recipe["verb"]
+
+
+def _load_pace(search: SearchCase) -> float:
+    return search.keep("pace", lambda: random.Random(f"pace {search.seed}").choice(PACES))
+
+
+def _generate_cluster(seed: int):
+    choices = random.Random(f"cluster {seed}")
     members = choices.choice((3, 3, 4, 5))
-    spec = ClusterSpec(members=members, spares=1, versions=choices.choice((EXAMPLE_VERSIONS, TODAY)))
-    old, new = choices.choice(spec.node_names()[:members]), spec.node_names()[members]
+    return {"members": members, "versions": choices.choice(list(VERSIONS)), "old_node": choices.randrange(members)}
+
+
+def _to_case(name: str, verb: str, cluster) -> Case:
+    spec = ClusterSpec(members=cluster["members"], spares=1, versions=VERSIONS[cluster["versions"]])
+    old, new = spec.node_names()[cluster["old_node"]], spec.node_names()[spec.members]
     node, spare = {"remove": (old, ""), "add": (new, ""), "replace": (old, new)}[verb]
-    name = procedures.name_of(seed)
     return Case(PlanRequest(name, verb, node, spare, function=PythonProcedure.from_argument(name)), spec)
 
 
@@ -43,14 +71,30 @@ def _plan(case: Case):
         return build_plan(case.wanted, lab.view(), lab.files)
 
 
-def _choose_fault_cases(seed: int, count: int) -> list[Case]:
-    choices, case = random.Random(f"faults {seed}"), build_case(seed)
-    step_count, cases = len(_plan(case).steps), []
+def _generate_faults(seed: int, count: int, case: Case, step_count: int) -> list[str]:
+    choices, faults = random.Random(f"faults {seed}"), []
     for fault in choices.sample(list(FAULTS.values()), count):
         node = choices.choice(case.spec.node_names()) if fault.hands is None else ""
         position = choices.choice((Position.BEFORE, Position.DURING, Position.AFTER))
-        cases.append(replace(case, hits=(PlannedFault(choices.randint(1, step_count), position, fault.name, node),)))
-    return cases
+        faults.append(str(PlannedFault(choices.randint(1, step_count), position, fault.name, node)))
+    return faults
+
+
+def _load_fault_cases(search: SearchCase, count: int) -> list[Case]:
+    case = load_case(search)
+    step_count = len(_plan(case).steps)
+    faults = map(
+        PlannedFault.parse, search.keep("faults", lambda: _generate_faults(search.seed, count, case, step_count))
+    )
+    # The plan may have become shorter since the state was stored.
+    return [replace(case, hits=(replace(fault, step=min(fault.step, step_count)),)) for fault in faults]
+
+
+def _assert_same_safety(first: RunSummary, second: RunSummary) -> None:
+    """Check that two runs of the same case agree on safety and on passing. Otherwise one verdict is too good."""
+    details = (first.case.hits, first.case.pace, first.verdict, first.reasons, second.verdict, second.reasons)
+    assert (first.verdict is Verdict.UNSAFE) == (second.verdict is Verdict.UNSAFE), details
+    assert first.has_failed == second.has_failed, details
 
 
 def _run_with_oracle(case: Case):
@@ -64,16 +108,20 @@ def _run_with_oracle(case: Case):
     return summary, oracle.seconds_without_quorum, lost
 
 
-def check_forked_runs_match_fresh_runs(seed: int) -> str:
-    cases, forked = _choose_fault_cases(seed, 3), {}
+def check_forked_runs_match_fresh_runs(search: SearchCase) -> str:
+    cases, forked = _load_fault_cases(search, 3), {}
     forked_runs.run(cases, forked, lambda: False)
     for case, summary in forked.items():
-        assert replace(summary, cpu=0.0) == replace(single_run.run(case), cpu=0.0), case.hits
+        fresh = single_run.run(case)
+        _assert_same_safety(summary, fresh)
+        is_same = replace(summary, cpu=0.0) == replace(fresh, cpu=0.0)
+        search.expect(is_same, f"the forked run differs from the fresh run with {case.hits[0]}")
     return "compared" if forked else "not forked"
 
 
-def check_replay_command_matches_gate(seed: int) -> str:
-    gate = ovnswap("gate", procedures.name_of(seed), "--runs", "12", "--jobs", "1", "--replays", "0", "-o", "json")
+def check_replay_command_matches_gate(search: SearchCase) -> str:
+    name, _ = _load_procedure(search)
+    gate = ovnswap("gate", name, "--runs", "12", "--jobs", "1", "--replays", "0", "-o", "json")
     (subject,) = json.loads(gate.stdout)["subjects"]
     for failure in subject["stories"]:
         replay = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
@@ -81,24 +129,27 @@ def check_replay_command_matches_gate(seed: int) -> str:
         run = json.loads(replay.stdout)
         # The gate rewords the reason of a refused run, so compare the step and the cause that stopped it instead.
         detail = "explanation" if failure["ends"] == "refused" else "reasons"
-        assert (run["ends"], run[detail]) == (failure["ends"], failure[detail]), (run, failure)
+        assert (run["ends"] == "unsafe") == (failure["ends"] == "unsafe"), (run, failure)
+        in_replay, in_gate = (run["ends"], run[detail]), (failure["ends"], failure[detail])
+        search.expect(in_replay == in_gate, f"the replay reports {in_replay}, but the gate reports {in_gate}")
     return "replayed" if subject["stories"] else f"{subject['verdict']} without a failed run"
 
 
-def check_saved_plan_matches_function(seed: int) -> str:
-    case = replace(build_case(seed), pace=random.Random(f"pace {seed}").choice(PACES))
+def check_saved_plan_matches_function(search: SearchCase) -> str:
+    case = replace(load_case(search), pace=_load_pace(search))
     saved = load(json.dumps(_plan(case).as_dict()), "plan.json")
     from_function = single_run.run(case)
     from_file = single_run.run(replace(case, wanted=PlanRequest.from_fixed_plan(saved)))
     first, second = ((run.verdict, run.without, run.lowest) for run in (from_function, from_file))
-    assert first == second, (case.pace, from_function.reasons, from_file.reasons)
+    _assert_same_safety(from_function, from_file)
+    search.expect(first == second, f"the function has the result {first}, but its saved plan has {second}")
     return from_function.verdict.value
 
 
-def check_oracle_finds_nothing_in_passed_run(seed: int) -> str:
+def check_oracle_finds_nothing_in_passed_run(search: SearchCase) -> str:
     outcomes = []
-    paced = replace(build_case(seed), pace=random.Random(f"pace {seed}").choice(PACES))
-    for case in (paced, *_choose_fault_cases(seed, 2)):
+    paced = replace(load_case(search), pace=_load_pace(search))
+    for case in (paced, *_load_fault_cases(search, 2)):
         summary, seconds, lost = _run_with_oracle(case)
         details = (case.hits, case.pace, summary.verdict, summary.reasons, summary.without, seconds)
         if summary.verdict is not Verdict.VOID:
@@ -111,8 +162,8 @@ def check_oracle_finds_nothing_in_passed_run(seed: int) -> str:
     return outcomes[0]
 
 
-def check_go_implies_quorum(seed: int) -> str:
-    case = build_case(seed)
+def check_go_implies_quorum(search: SearchCase) -> str:
+    case = load_case(search)
     versions = [word for pair in case.spec.versions.options().items() for word in pair]
     lab = ["--backend", "sim", "--members", str(case.spec.members), "--spares", "1", *versions]
     check = ovnswap("check", *case.wanted.arguments, *lab)

@@ -10,7 +10,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -36,6 +36,8 @@ is_up() { [ "$(kubectl ko $1 status | grep -cE 'last msg ([0-9]{1,3}|[0-3][0-9]{
 await() { end=$((SECONDS + 120)); until "$@"; do [ $SECONDS -lt $end ] || return 1; sleep 2; done; }
 is_healthy() { is_up nb && is_up sb; }"""
 COMMIT_SECONDS = 20
+REACTION_SECONDS = 20
+"""The age up to which a form may overlook a fault: P1's 15 s, plus the time for which a failed member looks live."""
 LASTING_FAULTS = ("node-loss", "slow-start", "restart", "says-ready")
 
 
@@ -76,8 +78,29 @@ class FormRun:
     actions: list[Action]
 
 
+@dataclass(frozen=True)
+class Disagreement:
+    """A form that is not unsafe, although another form is."""
+
+    signature: str
+    is_false_pass: bool
+    """Whether the form passed, although it sent the unsafe action in a state that was not better."""
+
+
+def dump_procedure(procedure: Procedure) -> dict[str, Any]:
+    """Return the state that :func:`load_procedure` reads."""
+    numbers = {name: number for number, name in enumerate(procedure.spec.node_names(), 1)}
+    return {
+        "members": procedure.spec.members,
+        "operations": [{**asdict(operation), "node": numbers[operation.node]} for operation in procedure.operations],
+        "fault": procedure.fault,
+        "target": numbers[procedure.target],
+        "after": procedure.after,
+    }
+
+
 def load_procedure(state: dict[str, Any]) -> Procedure:
-    """Build a procedure from its state in the table of known failures, where nodes are numbered from 1."""
+    """Build a procedure from a stored state or a known failure, where nodes are numbered from 1."""
     spec = ClusterSpec(members=state["members"], versions=TODAY)
     names = dict(enumerate(spec.node_names(), 1))
     operations = tuple(Operation(**{**fields, "node": names[fields["node"]]}) for fields in state["operations"])
@@ -186,8 +209,8 @@ def find_unsafe_forms(procedure: Procedure, directory: Path) -> dict[str, bool]:
     return {name: run.summary.verdict is Verdict.UNSAFE for name, run in run_forms(procedure, directory).items()}
 
 
-def find_disagreements(procedure: Procedure, directory: Path) -> list[str]:
-    """Return a signature for each form that is not unsafe, if another form is."""
+def find_disagreements(procedure: Procedure, directory: Path) -> list[Disagreement]:
+    """Return an entry for each form that is not unsafe, if another form is."""
     runs = run_forms(procedure, directory)
     unsafe = [name for name, run in runs.items() if run.summary.verdict is Verdict.UNSAFE]
     if not unsafe:
@@ -197,12 +220,24 @@ def find_disagreements(procedure: Procedure, directory: Path) -> list[str]:
     assert violation is not None, failed.summary.reasons
     assert violation.at is not None, failed.summary.reasons
     index = max(index for index, action in enumerate(failed.actions) if action.at <= violation.at)
-    signatures = []
+    disagreements = []
     for name, run in runs.items():
         if name not in unsafe:
             symptom = f"{unsafe[0]} violates {violation.invariant}, {name} is {run.summary.verdict.value}"
-            signatures.append(f"{procedure.fault}: {symptom}: {compare_actions(failed, run, index)}")
-    return signatures
+            signature = f"{procedure.fault}: {symptom}: {compare_actions(failed, run, index)}"
+            disagreements.append(Disagreement(signature, is_false_pass=is_false_pass(failed, run, index)))
+    return disagreements
+
+
+def is_false_pass(failed: FormRun, other: FormRun, index: int) -> bool:
+    """Return whether the ``other`` form passed without a reason, given the action that made ``failed`` unsafe."""
+    if other.summary.has_failed or index >= len(other.actions):
+        return False
+    action, unsafe_action = other.actions[index], failed.actions[index]
+    if action.live_hosts == unsafe_action.live_hosts:
+        return round(action.fault_age) >= REACTION_SECONDS
+    has_more_live_members = all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts))
+    return not has_more_live_members
 
 
 def compare_actions(failed: FormRun, other: FormRun, index: int) -> str:
@@ -221,7 +256,7 @@ def main(first_seed: int, count: int) -> None:
     different = 0
     with tempfile.TemporaryDirectory() as directory:
         for seed in range(first_seed, first_seed + count):
-            if signatures := find_disagreements(generate(seed), Path(directory)):
+            if signatures := [found.signature for found in find_disagreements(generate(seed), Path(directory))]:
                 different += 1
                 print(f"seed {seed}: {'; '.join(signatures)}", flush=True)
     print(f"the forms disagree on {different} of {count} procedures")

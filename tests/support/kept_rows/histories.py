@@ -28,11 +28,14 @@ def mutate(table, name, *mutation):
 class History:
     """A cluster with a client that retries each write until a leader acknowledges it."""
 
-    def __init__(self, servers, seed):
+    def __init__(self, servers, picks):
         self.servers = servers
-        self.random = random.Random(seed)
+        self._picks = itertools.cycle(picks)
         self.numbers = itertools.count(1)
-        self.events = []
+
+    def pick(self, options):
+        """Return the next target. The options depend on the elections, so a history stores only fractions."""
+        return options[int(next(self._picks) * len(options))]
 
     def find_leader(self, *excluded):
         candidates = [server for server in self.servers if server not in excluded]
@@ -40,7 +43,7 @@ class History:
 
     def pick_follower(self):
         leader = self.find_leader()
-        return self.random.choice([server for server in self.servers if server is not leader])
+        return self.pick([server for server in self.servers if server is not leader])
 
     def commit(self, operations, *excluded):
         """Retry until a leader commits the write. A constraint violation means that an earlier attempt succeeded."""
@@ -98,18 +101,14 @@ class History:
         sets = {row["name"]: row["addresses"] for row in rows["Address_Set"].values()}
         addresses = sets.pop("addresses")
         if kind == "delete_set" and sets:
-            return {"op": "delete", "table": "Address_Set", "where": named(self.random.choice(sorted(sets)))}
+            return {"op": "delete", "table": "Address_Set", "where": named(self.pick(sorted(sets)))}
         if kind == "delete_address" and isinstance(addresses, list) and addresses[1]:
-            return mutate("Address_Set", "addresses", "addresses", "delete", self.random.choice(addresses[1]))
+            return mutate("Address_Set", "addresses", "addresses", "delete", self.pick(addresses[1]))
         ports = {row["name"]: uuid for uuid, row in rows["Logical_Switch_Port"].items()}
         if kind == "delete_port" and ports:
-            port = ["uuid", ports[self.random.choice(sorted(ports))]]
+            port = ["uuid", ports[self.pick(sorted(ports))]]
             return mutate("Logical_Switch", "subnet", "ports", "delete", port)
         return None
-
-    def write(self, count):
-        for _ in range(count):
-            self.commit(self.build(self.random.choice(WRITES)))
 
     # -- events -------------------------------------------------------------------------------------------------
 
@@ -122,9 +121,9 @@ class History:
             self.settle()
         return member
 
-    def partition(self, kind="", *, retry=True, leader=None):
+    def partition(self, kind, *, retry=True, leader=None):
         """Isolate the leader, or ``leader``, with a write in its log. Then retry the write on the next leader."""
-        operations = self.build(kind or self.random.choice(WRITES))
+        operations = self.build(kind)
         entry = json.dumps(operations[-1]["comment"]).encode()
         while True:  # Repeat this if the leader stepped down before the write reached it.
             old = self.make_leader(leader) if leader else self.find_leader()
@@ -138,9 +137,9 @@ class History:
         old.control("cluster/failure-test", "clear")
         self.settle()
 
-    def freeze(self):
+    def freeze(self, kind):
         """Stop the leader's process for one election, while a write waits in its socket."""
-        operations, old = self.build(self.random.choice(WRITES)), self.find_leader()
+        operations, old = self.build(kind), self.find_leader()
         old.process.send_signal(signal.SIGSTOP)
         with closing(send(old.socket, "transact", DATABASE, *operations)):
             self.commit(operations, old)
@@ -152,7 +151,7 @@ class History:
 
     def restart(self):
         """Kill and restart a member, unless its file has a gap and it could not start again."""
-        server = self.random.choice(self.servers)
+        server = self.pick(self.servers)
         if not find_gap(server.file):
             server.close()
             server.start()
@@ -181,15 +180,31 @@ class History:
         wait_until(lambda: call(self.find_leader().socket, "convert", DATABASE, schema) is not None, "the conversion")
         self.commit([{"op": "update", "table": "Logical_Switch", "where": [], "row": {column: "value"}}])
 
-    def run_random_events(self):
-        for _ in range(self.random.randint(2, 5)):
-            self.events.append(event := self.random.choice(EVENTS))
-            if event == "partition":
-                self.partition(retry=self.random.random() < 0.8)
-            else:
-                getattr(self, event)()
-            self.write(self.random.randint(1, 6))
+    def run_events(self, events):
+        for event in events:
+            getattr(self, event["name"])(**event["arguments"])
+            for kind in event["writes"]:
+                self.commit(self.build(kind))
             self.settle()
+
+
+def generate_events(seed):
+    """Return the input of :meth:`History.run_events`: calls of its methods, each followed by some writes."""
+    rng, events = random.Random(seed), []
+    for _ in range(rng.randint(2, 5)):
+        name, arguments = rng.choice(EVENTS), {}
+        if name in ("partition", "freeze"):
+            arguments["kind"] = rng.choice(WRITES)
+        if name == "partition":
+            arguments["retry"] = rng.random() < 0.8
+        events.append({"name": name, "arguments": arguments, "writes": rng.choices(WRITES, k=rng.randint(1, 6))})
+    return events
+
+
+def generate_picks(seed):
+    """Return the fractions with which :meth:`History.pick` selects servers and rows."""
+    rng = random.Random(f"picks {seed}")
+    return [rng.randrange(100) / 100 for _ in range(20)]
 
 
 def find_gap(file):
@@ -204,12 +219,12 @@ def find_gap(file):
 
 
 @contextmanager
-def start_history(directory, seed=0):
+def start_history(directory, picks=None):
     """Start three servers with a few rows, and yield their :class:`History`."""
     with ExitStack() as stack:
         servers = [stack.enter_context(closing(server)).start() for server in create_cluster(directory)]
         wait_until(lambda: all(server.is_connected() for server in servers), "the cluster to form")
-        history = History(servers, seed)
+        history = History(servers, picks or generate_picks(0))
         history.populate()
         history.settle()
         yield history

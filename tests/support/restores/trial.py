@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from contextlib import nullcontext
+from itertools import count, cycle, islice
 
 import pytest
 
@@ -19,43 +20,86 @@ from tests.support.truth.advice_follower import OVNSWAP_COMMAND, START_NODES, la
 INJECTION_POINTS = {"online": 9, "offline": 28, "recover": 48}
 """The approximate number of injection points in an undisturbed run: each step's start, and both sides of a change."""
 CHANGES = ("scale", "set_aside", "found_cluster", "restore_rows")
-RELEASES = (Versions((1, 30), "v1.13.15", "3.1"), Versions((1, 33), "v1.16.2", "3.5.4"))
+RELEASES = {"v1.13.15": Versions((1, 30), "v1.13.15", "3.1"), "v1.16.2": Versions((1, 33), "v1.16.2", "3.5.4")}
+FAULT_CHANCES = {"start_tool": 0.5, "fail_node": 0.5, "kill": 0.8}
 MAX_COMMANDS = 12
+STORED_DECISIONS = 60
+"""The number of stored values for each kind of decision. A longer trial starts again with the first value."""
+
+
+def _generate_setup(rng):
+    kind = rng.choice(("online", "offline", "offline", "offline", "recover", "recover"))
+    members = 5 if kind == "offline" and rng.random() < 0.2 else 3
+    release = rng.choice(list(RELEASES))
+    selected = [fault for fault, chance in FAULT_CHANCES.items() if rng.random() < chance]
+    faults = {fault: rng.randrange(INJECTION_POINTS[kind]) for fault in selected}
+    return {"kind": kind, "members": members, "release": release, "faults": faults}
+
+
+def _generate_decisions(rng, members):
+    """Return an endless iterator for each kind of decision that a trial makes while it runs."""
+    return {
+        "pod": (rng.randrange(1, 12) for _ in count()),
+        "tool_acts": (rng.random() < 0.3 for _ in count()),
+        "tool_pause": (rng.choice((0, 5, 40)) for _ in count()),
+        "failed_node": (rng.randrange(members) for _ in count()),
+        "command": (rng.choice(("resume", "resume", "abort")) for _ in count()),
+    }
+
+
+def run_state(open_cluster, search, folder):
+    """Run the trial of a search's state.
+
+    The number of decisions depends on the plan's steps, so the state has a fixed supply of each kind.
+    """
+    rng = random.Random(search.seed)
+    setup = search.keep("setup", lambda: _generate_setup(rng))
+    decisions = {
+        name: cycle(search.keep(name, lambda values=values: list(islice(values, STORED_DECISIONS))))
+        for name, values in _generate_decisions(rng, setup["members"]).items()
+    }
+    has_finished = _run(open_cluster, setup, decisions, seed=search.seed, folder=folder)
+    search.expect(has_finished, f"{setup['kind']}: the advice does not finish the run")
 
 
 def run_trial(open_cluster, seed, folder):
-    """Run the trial ``seed``, print its events, and return it. Raise AssertionError if a property is violated."""
+    """Run the trial ``seed``. Raise AssertionError if a property is violated, or if the advice does not finish."""
     rng = random.Random(seed)
-    kind = rng.choice(("online", "offline", "offline", "offline", "recover", "recover"))
-    spec = ClusterSpec(members=5 if kind == "offline" and rng.random() < 0.2 else 3, versions=rng.choice(RELEASES))
-    print(f"{kind}, {spec.members} members, {spec.versions.kube_ovn}")
+    setup = _generate_setup(rng)
+    has_finished = _run(open_cluster, setup, _generate_decisions(rng, setup["members"]), seed=seed, folder=folder)
+    assert has_finished, "the advice does not finish the run"
+
+
+def _run(open_cluster, setup, decisions, *, seed, folder):
+    print(setup)
+    spec = ClusterSpec(members=setup["members"], versions=RELEASES[setup["release"]])
     with pytest.MonkeyPatch.context() as patch, open_cluster(spec, seed, folder, patch) as cluster:
-        trial = Trial(cluster, rng, kind)
-        trial.run(patch)
-    return trial
+        return Trial(cluster, setup, decisions).run(patch)
 
 
 class Trial(nullcontext):
     """The trial is also the progress reporter of its commands, which makes each step an injection point."""
 
-    def __init__(self, cluster, rng, kind):
+    def __init__(self, cluster, setup, decisions):
         super().__init__()
-        self._cluster, self._rng, self._kind = cluster, rng, kind
-        self.workload = Workload(cluster, rng)
-        chances = {self._start_tool: 0.5, self._fail_node: 0.5, self._kill: 0.8}
-        selected = [fault for fault, chance in chances.items() if rng.random() < chance]
-        self._faults = [(rng.randrange(INJECTION_POINTS[kind]), fault) for fault in selected]
+        self._cluster, self._decisions, self._kind = cluster, decisions, setup["kind"]
+        self.workload = Workload(cluster)
+        faults = {"start_tool": self._start_tool, "fail_node": self._fail_node, "kill": self._kill}
+        self._faults = [(point, faults[name]) for name, point in setup["faults"].items()]
         self._point, self._is_tool_running, self._claims_success = -1, False, False
         self._command = []
 
     def run(self, patch):
+        """Print the events, assert the safety properties, and return whether the advice finished the run."""
         cluster, workload = self._cluster, self.workload
         workload.start()
         self._command = self._lose_quorum() if self._kind == "recover" else self._lose_rows()
         patch.setattr(change_output, "create_reporter", lambda *_: self)
         for name in CHANGES:
             patch.setattr(KubernetesExecutor, name, self._with_injection_points(name))
-        self._follow_advice()
+        if not self._follow_advice():
+            self._assert_unfinished_run_kept_rows()
+            return False
         is_restored = workload.is_restored()
         assert is_restored or not (self._claims_success or self._kind == "recover"), "the data was not restored"
         workload.assert_ports_match_pods()
@@ -70,6 +114,21 @@ class Trial(nullcontext):
         workload.assert_one_cluster()
         workload.assert_ports_match_pods()
         print(f"restored: {is_restored}; writes after the restore: {len(workload.written_after_restore)}")
+        return True
+
+    def _assert_unfinished_run_kept_rows(self):
+        """Start all servers, because the rows can only be read from a leader. Fail if none is elected."""
+        cluster = self._cluster
+        for node in sorted(cluster.down):
+            cluster.inject("node-up", node)
+        cluster.scale(len(cluster.nodes))
+        cluster.sleep(60)
+        self.workload.assert_one_cluster()
+        self.workload.assert_writes_kept()
+        assert self.workload.is_restored() or not self._claims_success, "the data was not restored"
+
+    def _decide(self, name):
+        return next(self._decisions[name])
 
     def _lose_rows(self):
         backup = self._cluster.back_up()
@@ -120,17 +179,17 @@ class Trial(nullcontext):
                 fault()
 
     def _act_concurrently(self):
-        if self._is_tool_running and self._rng.random() < 0.3 and self._cluster.scale(len(self._cluster.nodes)):
+        if self._is_tool_running and self._decide("tool_acts") and self._cluster.scale(len(self._cluster.nodes)):
             print("  the tool restores the replica count")
-            self._cluster.sleep(self._rng.choice((0, 5, 40)))
-        self.workload.change_pod()
+            self._cluster.sleep(self._decide("tool_pause"))
+        self.workload.change_pod(f"web-{self._decide('pod')}")
         self.workload.assert_one_cluster()
 
     def _start_tool(self):
         self._is_tool_running = True
 
     def _fail_node(self):
-        node = self._rng.choice(self._cluster.nodes)
+        node = self._cluster.nodes[self._decide("failed_node")]
         print(f"  {node} fails")
         self._cluster.inject("node-down", node)
 
@@ -140,6 +199,7 @@ class Trial(nullcontext):
     # -- The operator --
 
     def _follow_advice(self):
+        """Return whether the advice finished the run."""
         command = self._command
         for _ in range(MAX_COMMANDS):
             advice = self._run(command) if command else ""
@@ -152,13 +212,13 @@ class Trial(nullcontext):
             head = status.stdout.partition("\n\n")[0]
             print(f"$ ovnswap status\n{head}{status.stderr}")
             if not re.search("ovnswap (resume|abort)", head) and self._cluster.read_ports():
-                return
+                return True
             entries = parse_advice(status.stdout)
             if entries[0].text.startswith(("ovnswap resume", "ovnswap abort")):
-                command = [self._rng.choice(("resume", "resume", "abort"))]
+                command = [self._decide("command")]
             else:
                 command = self._choose_command(str(entries[0]), [])
-        raise AssertionError("the advice does not finish the run")
+        return False
 
     def _run(self, command):
         """Run a command, and return the advice in its error."""

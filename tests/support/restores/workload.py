@@ -11,8 +11,8 @@ MARKER = "marker"
 
 
 class Workload:
-    def __init__(self, cluster, rng):
-        self._cluster, self._ports, self._rng = cluster, cluster.ports, rng
+    def __init__(self, cluster):
+        self._cluster, self._ports = cluster, cluster.ports
         self.written_after_restore = {}
 
     def start(self):
@@ -42,8 +42,7 @@ class Workload:
         addresses = (f"10.16.0.{number}" for number in itertools.count(2))
         return self._ports.create_pod(name, next(ip for ip in addresses if ip not in self._ports.pods.values()))
 
-    def change_pod(self, name=""):
-        name = name or f"web-{self._rng.randrange(1, 12)}"
+    def change_pod(self, name):
         was_restored = MARKER in (self._cluster.read_ports() or ())
         if self._toggle(name) and was_restored and name in self._ports.pods:
             self.written_after_restore[name] = self._ports.pods[name]
@@ -57,11 +56,16 @@ class Workload:
             leaders = self._cluster.find_leaders(database)
             assert len(leaders) <= 1, f"{database} is split: {leaders}"
 
-    def assert_ports_match_pods(self):
+    def assert_writes_kept(self):
+        """Check the writes that followed the restore, and return the ports."""
         self._cluster.wait(lambda: self._ports.retry_writes() or not self._ports._unacknowledged, "the queued writes")
         ports = self._cluster.wait(self._cluster.read_ports, "a leader of nb")
         lost = self.written_after_restore.items() - ports.items()
         assert not lost, f"writes after the restore were lost: {lost}"
+        return ports
+
+    def assert_ports_match_pods(self):
+        ports = self.assert_writes_kept()
         assert len(set(ports.values())) == len(ports), f"an address is used twice: {ports}"
         outdated = ports.items() - self._ports.pods.items()
         assert not outdated, f"ports have addresses that their pods lack: {outdated}"

@@ -11,7 +11,7 @@ import pytest
 from click.testing import Result
 
 from harness.errors import ExitCode
-from harness.invariants import NoLostWrite
+from harness.invariants import CATALOGUE, Grade, NoLostWrite
 from harness.procedures.plan import load
 from tests.support.cli import OLD_NODE, error_message, ovnswap
 from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
@@ -26,6 +26,8 @@ DOCUMENTED_EXIT_CODES = {
     "documented-recover": ExitCode.NEEDS_ATTENTION,
 }
 """The plans that reproduce a flaw of the Kube-OVN documentation, which ``apply`` must report."""
+GUARDED = [(commit, name) for commit, name in SAVED if "documented" not in name]
+SAFETY = {invariant.id for invariant in CATALOGUE if invariant.grade is Grade.SAFETY}
 
 
 @pytest.fixture
@@ -68,16 +70,25 @@ def find_rehearsal_failures(path: Path, seed: int | None = None) -> list[str]:
     assert result.exit_code == (ExitCode.FAILED if report["failing"] else ExitCode.OK), result.output
     assert NoLostWrite.id not in report["failuresByInvariant"], result.output
     plan = f"{path.parent.name}/{path.stem} violates {', '.join(sorted(report['failuresByInvariant'])) or 'nothing'}"
-    return [f"{plan}: {failure['what']}" for failure in report["failing"]]
+    failures = [f"{plan}: {failure['what']}" for failure in report["failing"]]
+    if not SAFETY.isdisjoint(report["failuresByInvariant"]):
+        # A listed failure is exempt, because its plan was created with --accept-stall and is expected to lose quorum.
+        assert find_unlisted("released-plans", failures) == [], result.output
+    return failures
 
 
 @pytest.mark.sampled("rehearsals of saved plans", 8)
-@pytest.mark.parametrize(("commit", "name"), [one for one in SAVED if "documented" not in one[1]])
-def test_rehearse_uses_saved_plan_unchanged(
-    saved: Callable[[str, str], Path], commit: str, name: str, pytestconfig: pytest.Config
-) -> None:
-    failures = find_rehearsal_failures(saved(commit, name), pytestconfig.getoption("ovn_seed"))
-    assert find_unlisted("released-plans", failures) == []
+@pytest.mark.parametrize(("commit", "name"), GUARDED)
+def test_rehearse_uses_saved_plan_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
+    assert find_unlisted("released-plans", find_rehearsal_failures(saved(commit, name))) == []
+
+
+@pytest.mark.slow
+@pytest.mark.search("released-plans", sample=1, new=len(GUARDED))
+def test_rehearse_passes_saved_plan_with_random_schedule(saved: Callable[[str, str], Path], search) -> None:
+    commit, name = search.cycle("plan", GUARDED)
+    failures = find_rehearsal_failures(saved(commit, name), search.seed)
+    search.expect(not failures, "\n".join(failures))
 
 
 @pytest.mark.slow

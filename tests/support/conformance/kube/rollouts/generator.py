@@ -5,9 +5,18 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from functools import partial
+from typing import Any
 
 from fake_kube.objects import Tolerance
-from tests.support.conformance.kube.rollouts.history import LONG_MIN_READY_SECONDS, Action, History, Script, Shape
+from tests.support.conformance.kube.rollouts.history import (
+    LONG_MIN_READY_SECONDS,
+    SETUP_ACTIONS,
+    Action,
+    History,
+    PodState,
+    Script,
+    Shape,
+)
 
 FAMILIES = ("surge", "unavailable", "central", "client", "surge", "on-delete", "central", "deployment")
 INVERSE_ACTIONS = {
@@ -22,6 +31,25 @@ def generate_script(seed: int, length: int, version: tuple[int, int]) -> Script:
     family = FAMILIES[seed % len(FAMILIES)]
     shape = _generate_shape(random.Random(f"shape {seed}"), family)
     return Script(f"{family}-{seed}", shape, partial(_generate_actions, seed, length, version))
+
+
+def dump_script(history: History) -> dict[str, Any]:
+    """Return the workload and the actions of a finished script, as :func:`load_script` reads them from JSON."""
+    actions = [action for action, _ in history.steps[len(SETUP_ACTIONS) :]]
+    return {"name": history.name, "shape": history.shape._asdict(), "actions": actions}
+
+
+def load_script(stored: dict[str, Any]) -> Script:
+    return Script(stored["name"], Shape(**stored["shape"]), partial(_replay_actions, stored["actions"]))
+
+
+def _replay_actions(actions: list[list[Any]], history: History) -> Iterator[Action]:
+    for name, argument in actions:
+        if not isinstance(argument, list):
+            yield Action(name, argument)
+        # The controllers choose randomly among equal pods and nodes, so this pod may not exist in this run.
+        elif (pod := PodState(*argument)) in history.state.pods:
+            yield Action(name, pod)
 
 
 def _generate_shape(rng: random.Random, family: str) -> Shape:
