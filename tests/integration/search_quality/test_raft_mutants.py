@@ -6,7 +6,7 @@ The search is given only a procedure, a few fault types and the invariants. It m
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -14,7 +14,7 @@ from bench import hunt
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import violated_invariants
@@ -78,6 +78,14 @@ def test_search_finds_and_shrinks_raft_mutant(mutant: RaftMutant, monkeypatch: p
     assert minimized.is_complete
     assert len(minimized.case.hits) <= mutant.faults
     assert minimized.case.source == ScheduleSource()
+
+
+def test_single_fault_reveals_that_deposed_leader_is_obeyed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The search stops at its first failure, which may need two faults, although this one is enough."""
+    case = replace(REMOVE, hits=(PlannedFault.parse("8:before:partition@kube-ovn-control-plane"),))
+    assert not single_run.run(case).has_failed
+    wrong.deposed_leader_is_obeyed(monkeypatch)
+    assert violates("S1")(single_run.run(case))
 
 
 def test_search_finds_no_failure_in_unmutated_model() -> None:
