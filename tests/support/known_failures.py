@@ -1,8 +1,8 @@
 """Read ``tests/known_failures.toml``, the only list of failures that a test may exempt.
 
-A search describes each failure with a signature: one line with the symptom and the facts that identify its cause. It
-asserts that :func:`find_unlisted` returns nothing. A second test replays the stored states from :func:`stored_cases`,
-and passes their signatures to :meth:`KnownFailure.raise_if_reproduced`.
+A test describes each failure with a signature: one line with the symptom and the facts that identify its cause. It
+replays the states from :func:`stored_cases`, and passes their signatures to :meth:`KnownFailure.raise_if_reproduced`.
+A test whose other inputs can fail in a listed way asserts that :func:`find_unlisted` returns nothing.
 
 Assert that no rows are lost and that no "safe" verdict is false before you call this module.
 """

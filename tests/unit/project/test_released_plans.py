@@ -94,7 +94,8 @@ def test_rehearse_passes_saved_plan_with_random_schedule(saved: Callable[[str, s
 @pytest.mark.slow
 @pytest.mark.parametrize("failure", stored_cases("released-plans"))
 def test_rehearse_passes_stored_plan(saved: Callable[[str, str], Path], failure: KnownFailure) -> None:
-    failure.raise_if_reproduced(find_rehearsal_failures(saved(failure.state["release"], failure.state["plan"])))
+    path = saved(failure.state["release"], failure.state["plan"])
+    failure.raise_if_reproduced(find_rehearsal_failures(path, failure.state.get("seed")))
 
 
 @pytest.mark.slow
