@@ -184,17 +184,18 @@ class Plan:
         Stopping after a step is safe if no change is partially applied and the fault tolerance is not temporarily
         reduced. The tolerance must be at least the lower of its values at the start and at the end of the plan.
         """
-        rows, current = self.forecast(view), Forecast.from_view(view)
-        minimum = {
-            db.value: min(current.standing(db).margin, *(row.after[db.value] for row in rows[-1:])) for db in DATABASES
-        }
-        keeps_tolerance = (all(row.after[name] >= margin for name, margin in minimum.items()) for row in rows)
-        unlisted, apart = self._find_unlisted_members(view), self._can_split_leaders(view)
-        safe = compute_safe_points(self.steps, unlisted, can_split_leaders=apart)
-        return (
-            not (unlisted or apart),
-            *(is_safe and is_tolerant for is_safe, is_tolerant in zip(safe, keeps_tolerance, strict=True)),
-        )
+        rows, start = self.forecast(view), Forecast.from_view(view)
+        unlisted = self._find_unlisted_members(view)
+        can_split_leaders = self._can_split_leaders(view)
+        results = [not unlisted and not can_split_leaders]
+        is_consistent = compute_safe_points(self.steps, unknown=unlisted, can_split_leaders=can_split_leaders)
+        for row, is_step_safe in zip(rows, is_consistent, strict=True):
+            # A removal lowers the tolerance for good, and a repair starts with a low one. Neither is temporary.
+            keeps_tolerance = all(
+                row.after[db.value] >= min(start.standing(db).margin, rows[-1].after[db.value]) for db in DATABASES
+            )
+            results.append(is_step_safe and keeps_tolerance)
+        return tuple(results)
 
     def is_safe_to_leave(self, view: ClusterView) -> bool:
         """Return whether a cluster with an incomplete change can safely stay in its current state.
@@ -203,31 +204,33 @@ class Plan:
         them. The fault tolerance must be at least as high as at the end of the plan. It must also be impossible for nb
         and sb to get leaders that no single ovn-northd can reach.
         """
-        members = [frozenset(health.member_hosts(view, database)) for database in DATABASES]
+        if set(health.member_hosts(view, Database.NB)) != set(health.member_hosts(view, Database.SB)):
+            return False
+        if self._find_unlisted_members(view) or self._can_split_leaders(view):
+            return False
         rows, current = self.forecast(view), Forecast.from_view(view)
-        keeps_tolerance = all(not rows or current.standing(db).margin >= rows[-1].after[db.value] for db in DATABASES)
-        return (
-            members[0] == members[1]
-            and keeps_tolerance
-            and not self._find_unlisted_members(view)
-            and not self._can_split_leaders(view)
-        )
+        if not rows:
+            return True
+        return all(current.standing(db).margin >= rows[-1].after[db.value] for db in DATABASES)
 
     def _can_split_leaders(self, view: ClusterView) -> bool:
         """Return whether nb and sb could get leaders that no single ovn-northd can reach.
 
         This is possible if no pod's NODE_IPS lists both a live departing member and some other live member.
         """
+        address_lists = [set(split_list(pod.env.get("NODE_IPS", ""))) for pod in view.pods_of(CENTRAL) if pod.active]
+        if not any(address_lists):
+            return False  # The input does not show the pods' addresses.
         live = health.live_hosts(view, Database.SB)
-        address_lists = [{*split_list(pod.env.get("NODE_IPS", ""))} for pod in view.pods_of(CENTRAL) if pod.active]
-        leaving = [step.address for step in self.steps if isinstance(step, Remove) and step.address in live]
-        return any(address_lists) and any(
-            not any({old, other} <= addresses for addresses in address_lists) for old in leaving for other in live
-        )
+        departing = [step.address for step in self.steps if isinstance(step, Remove) and step.address in live]
+        pairs = [{old, other} for old in departing for other in live]
+        return not all(any(pair <= addresses for addresses in address_lists) for pair in pairs)
 
     def _find_unlisted_members(self, view: ClusterView) -> frozenset[str]:
         """Return the members that a write client does not list, if the plan updates OVN_DB_IPS of a write client."""
-        return find_members_unknown_to_clients(view) if any(map(_updates_write_client, self.steps)) else frozenset()
+        if not any(map(_updates_write_client, self.steps)):
+            return frozenset()
+        return find_members_unknown_to_clients(view)
 
     def as_dict(self) -> dict[str, Any]:
         """Return the plan as JSON-compatible data. :func:`load` parses the serialized result."""
@@ -309,37 +312,74 @@ def compute_safe_points(
       could reach both leaders, and only an active run prevents that. ``can_split_leaders`` means that the cluster is
       already in this state at the start.
     """
-    client_addresses = {step.workload: frozenset[str]() for step in steps if _updates_write_client(step)}
-    voters = {*unknown}
+    stopped = _find_steps_while_stopped(steps)
+    unlisted = _find_steps_with_unlisted_voter(steps, unlisted_at_start=unknown)
+    split = _find_steps_with_unconnected_members(steps, is_unconnected_at_start=can_split_leaders)
     results: list[bool] = []
-    stopped = False
-    last_kick = max((number for number, step in enumerate(steps) if isinstance(step, Remove)), default=0)
-    for number, step in enumerate(steps):
-        stopped = isinstance(step, StopCentral) or (stopped and not isinstance(step, AwaitVoter))
+    for index, step in enumerate(steps):
+        is_safe = step.safe_point and index not in stopped and index not in unlisted and index not in split
+        # A read-only step changes nothing, so it cannot end an unsafe state.
+        if step.read_only and results and not results[-1]:
+            is_safe = False
+        results.append(is_safe)
+    # The step that ends this range can be read-only, so the range must not affect the rule above.
+    for index in _find_steps_before_resync(steps):
+        results[index] = False
+    return tuple(results)
+
+
+def _find_steps_while_stopped(steps: Sequence[Step]) -> set[int]:
+    """Return the indexes of the steps after which ovn-central is stopped. It runs again once a member is a voter."""
+    found, is_stopped = set(), False
+    for index, step in enumerate(steps):
+        if isinstance(step, StopCentral):
+            is_stopped = True
+        elif isinstance(step, AwaitVoter):
+            is_stopped = False
+        if is_stopped:
+            found.add(index)
+    return found
+
+
+def _find_steps_with_unlisted_voter(steps: Sequence[Step], *, unlisted_at_start: Collection[str]) -> set[int]:
+    """Return the indexes of the steps after which a write client would lose its database if a new voter became leader.
+
+    Only the clients that the plan updates count. Before its first update, a client lists none of the new voters.
+    """
+    listed_by_client = {step.workload: frozenset[str]() for step in steps if _updates_write_client(step)}
+    new_voters, found = set(unlisted_at_start), set()
+    for index, step in enumerate(steps):
         if _updates_write_client(step):
-            client_addresses[step.workload] = frozenset(step.addresses)
+            listed_by_client[step.workload] = frozenset(step.addresses)
         elif isinstance(step, RollNextPod) and step.newcomer:
-            voters.add(step.newcomer)
-            can_split_leaders = True
-        are_voters_listed = all(map(voters.issubset, client_addresses.values())) and not (
-            can_split_leaders and number < last_kick
-        )
-        safe = (
-            not stopped and are_voters_listed and step.safe_point and (not step.read_only or not results or results[-1])
-        )
-        results.append(safe)
-    unfinished = _find_steps_before_resync(steps)
-    return tuple(safe and number not in unfinished for number, safe in enumerate(results))
+            new_voters.add(step.newcomer)
+        if not all(new_voters <= listed for listed in listed_by_client.values()):
+            found.add(index)
+    return found
+
+
+def _find_steps_with_unconnected_members(steps: Sequence[Step], *, is_unconnected_at_start: bool) -> range:
+    """Return the indexes of the steps after which both the new and the old node are members."""
+    joins = [index for index, step in enumerate(steps) if isinstance(step, RollNextPod) and step.newcomer]
+    kicks = [index for index, step in enumerate(steps) if isinstance(step, Remove)]
+    if not kicks:
+        return range(0)
+    if is_unconnected_at_start:
+        return range(kicks[-1])
+    if not joins:
+        return range(0)
+    return range(joins[0], kicks[-1])
 
 
 def _find_steps_before_resync(steps: Sequence[Step]) -> range:
     """Return the indexes of the steps after which a replaced database has outdated ports or clients that reject it."""
-    resyncs = [number for number, step in enumerate(steps) if isinstance(step, ResetAgents | RemoveOutdatedPorts)]
-    starts = [number for number, step in enumerate(steps) if isinstance(step, RestoreBackup | StopCentral)]
+    resyncs = [index for index, step in enumerate(steps) if isinstance(step, ResetAgents | RemoveOutdatedPorts)]
     if not resyncs:
         return range(0)
-    restarts = [number for number, step in enumerate(steps) if isinstance(step, RestartWriter)]
-    return range(min(starts, default=0), max(*resyncs, *restarts, 0))
+    replacements = [index for index, step in enumerate(steps) if isinstance(step, RestoreBackup | StopCentral)]
+    restarts = [index for index, step in enumerate(steps) if isinstance(step, RestartWriter)]
+    # A resumed plan has no replacement, because the database was replaced before its first step.
+    return range(min(replacements, default=0), max([*resyncs, *restarts]))
 
 
 def _updates_write_client(step: Step) -> TypeGuard[SetEnv]:

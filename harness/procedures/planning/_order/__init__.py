@@ -1,0 +1,10 @@
+"""The model in which the planner searches for the order of a change. Read the modules in this order:
+
+* ``model``: the state, the commands and their costs, and the change to make.
+* ``kubernetes``: how Kubernetes and the servers react to a command.
+* ``moves``: the commands that are possible in a state.
+* ``rules``: the commands that the guarded procedure allows, with the reason for each rule.
+* ``from_view``: the model's initial state for a real cluster.
+
+``order_search.py`` runs the search, and ``order_steps.py`` converts its result to the steps of a plan.
+"""

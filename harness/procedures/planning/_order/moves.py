@@ -1,0 +1,199 @@
+"""List the commands that are possible in a state of the model, each with its result and its cost."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.procedures.planning._order import kubernetes
+from harness.procedures.planning._order.model import (
+    COMMAND,
+    KICK,
+    NO_COST,
+    NO_POD,
+    RESTART,
+    CommandKind,
+    MembershipChange,
+    ModelCommand,
+    ModelState,
+    ModelStep,
+    OrderCost,
+    compute_cost,
+    count_pods,
+    count_tolerated_failures,
+    members_of_both,
+    members_of_either,
+)
+from harness.procedures.planning._order.node_sets import NO_NODES, contains, is_subset, only, size, to_set, without
+
+COMMANDS_PER_ROLL = 3
+"""Replacing one pod takes a resume, a wait and a pause."""
+
+
+def list_possible_moves(change: MembershipChange, state: ModelState) -> list[ModelStep]:
+    """Return a step for each command that brings ``state`` closer to the target, whether or not it is safe."""
+    return [
+        *_list_kicks(change, state),
+        *_list_label_changes(change, state),
+        *_list_scalings(change, state),
+        *_list_deletion_order_changes(change, state),
+        *_list_address_changes(change, state),
+        *_list_rollout_commands(change, state),
+    ]
+
+
+def _apply(
+    change: MembershipChange, command: ModelCommand, *, before: ModelState, after: ModelState, seconds: int = COMMAND
+) -> ModelStep:
+    """Return the step of a command that takes ``seconds``, and whose direct effect is the state ``after``."""
+    settled = kubernetes.settle(change, after)
+    cost = compute_cost(change, before, seconds=seconds).plus(settled.cost).plus(OrderCost(commands=1))
+    return ModelStep(command, settled.state, cost)
+
+
+def _add_cost(step: ModelStep, cost: OrderCost) -> ModelStep:
+    return step._replace(cost=step.cost.plus(cost))
+
+
+def _compute_restart_cost(change: MembershipChange, state: ModelState, node: int) -> OrderCost:
+    return compute_cost(change, state, seconds=RESTART, down=only(node)).plus(OrderCost(restarts=1))
+
+
+# -- Raft --
+
+
+def _list_kicks(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    live = change.find_live(state)
+    for verb, members in ((CommandKind.KICK_NB, state.nb), (CommandKind.KICK_SB, state.sb)):
+        if count_tolerated_failures(live=live, members=members) < 0:
+            continue  # A kick needs a leader.
+        if size(members) == 1:
+            continue  # The only server would leave permanently, and the database with it.
+        departing = without(members, change.target_members)
+        for node in change.nodes:
+            if contains(departing, node):
+                yield _kick(change, state, ModelCommand(verb, node))
+
+
+def _kick(change: MembershipChange, state: ModelState, command: ModelCommand) -> ModelStep:
+    node = command.what
+    if command.verb is CommandKind.KICK_NB:
+        kicked = state._replace(nb=without(state.nb, only(node)))
+    else:
+        kicked = state._replace(sb=without(state.sb, only(node)))
+    # Raft uses a configuration as soon as it is in the log, so the time of a kick counts for the new members.
+    step = _apply(change, command, before=state, after=kicked, seconds=0)
+    step = _add_cost(step, compute_cost(change, step.state, seconds=KICK))
+    if not contains(change.find_live(state), node):
+        return step
+    step = _add_cost(step, OrderCost(commands=1))  # A live server may have to transfer leadership first.
+    if _is_kick_early(change, state):
+        step = _add_cost(step, OrderCost(early=1))
+    return step
+
+
+def _is_kick_early(change: MembershipChange, state: ModelState) -> bool:
+    """Return whether a removal still has to restart a remaining member."""
+    is_removal = is_subset(change.target_members, members_of_either(change.initial_state))
+    # Without deletion costs, kicking last needs additional restarts, which one order for all sizes does not justify.
+    if not is_removal or not change.has_deletion_cost:
+        return False
+    remaining = (node for node in change.nodes if contains(change.target_members, node))
+    return any(state.pods[node] != change.target_members for node in remaining)
+
+
+# -- Labels and replicas --
+
+
+def _list_label_changes(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    for node in change.nodes:
+        has_label = contains(state.labels, node)
+        needs_label = contains(change.target_members, node)
+        if has_label and not needs_label:
+            unlabeled = state._replace(labels=without(state.labels, only(node)))
+            yield _apply(change, ModelCommand(CommandKind.UNLABEL, node), before=state, after=unlabeled)
+        elif needs_label and not has_label:
+            labeled = state._replace(labels=state.labels | only(node))
+            yield _apply(change, ModelCommand(CommandKind.LABEL, node), before=state, after=labeled)
+
+
+def _list_scalings(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    """Yield the commands that scale to the final size, or to one pod for every node that is involved."""
+    with_pod = to_set(node for node in change.nodes if state.pods[node] != NO_POD)
+    involved = change.target_members | members_of_either(state) | with_pod
+    for replicas in sorted({size(change.target_members), size(involved)}):
+        command = ModelCommand(CommandKind.SCALE, replicas)
+        if replicas > state.replicas:
+            scaled = state._replace(replicas=replicas, made=kubernetes.choose_growing_template(state))
+            yield _apply(change, command, before=state, after=scaled)
+        elif replicas < state.replicas and (shrunk := _scale_down(change, state, replicas)):
+            yield _add_cost(_apply(change, command, before=state, after=shrunk.state), shrunk.cost)
+
+
+def _scale_down(change: MembershipChange, state: ModelState, replicas: int) -> kubernetes.Transition | None:
+    """Delete the surplus pods. Return None if that can cost quorum, or leave a member without a pod."""
+    ready = change.find_ready(state)
+    pods, cost = list(state.pods), NO_COST
+    pending = max(0, state.replicas - count_pods(pods))
+    for _ in range(state.replicas - replicas):
+        victim, *alternatives = kubernetes.find_scale_down_victims(state, pods, pending=pending, ready=ready)
+        if victim is not None and contains(ready, victim):
+            # Deleting a member's pod is only a restart if a Pending pod can take its place on that node.
+            if not pending or not contains(state.labels, victim):
+                return None
+            cost = cost.plus(_compute_restart_cost(change, state, victim))
+            if cost.without:
+                return None
+            pods[victim] = state.made
+            pending -= 1
+        elif any(node is not None and contains(ready, node) for node in alternatives):
+            return None  # Kubernetes might shrink another ReplicaSet, and delete a member's pod.
+        elif victim is None:
+            pending -= 1
+        else:
+            pods[victim] = NO_POD
+    return kubernetes.Transition(cost, state._replace(replicas=replicas, pods=tuple(pods)))
+
+
+# -- The rollout --
+
+
+def _list_deletion_order_changes(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    """Yield the command that keeps a departing member's pod for last, if there is such a pod."""
+    ready = change.find_ready(state)
+    departing = [node for node in change.nodes if contains(without(ready, change.target_members), node)]
+    if state.kept or not departing:
+        return
+    step = _apply(change, ModelCommand(CommandKind.KEEP, departing[-1]), before=state, after=state._replace(kept=True))
+    if not change.has_deletion_cost:
+        # The pod that has been Ready the longest is deleted last, so the remaining members must restart first.
+        for node in change.nodes:
+            if contains(ready & change.target_members, node):
+                step = _add_cost(step, _compute_restart_cost(change, state, node))
+    yield step
+
+
+def _list_address_changes(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    desired = change.target_members
+    if (desired & members_of_both(state)) == NO_NODES:
+        # NODE_IPS must keep an existing member, because a new node would otherwise bootstrap its own cluster.
+        desired |= members_of_both(state)
+    for template in sorted({desired, *change.earlier_node_ips}):
+        if template != state.listed:
+            command = ModelCommand(CommandKind.LIST, template)
+            yield _apply(change, command, before=state, after=state._replace(listed=template))
+    # Clients write only to the leader, so they need the address of every server that can become the leader.
+    possible_leaders = members_of_either(state) | change.target_members
+    if not is_subset(possible_leaders, state.known):
+        updated = state._replace(known=state.known | possible_leaders)
+        yield _apply(change, ModelCommand(CommandKind.TELL, possible_leaders), before=state, after=updated)
+
+
+def _list_rollout_commands(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    if not state.held:
+        yield _apply(change, ModelCommand(CommandKind.HOLD), before=state, after=state._replace(held=True))
+        return
+    yield _apply(change, ModelCommand(CommandKind.RELEASE), before=state, after=state._replace(held=False))
+    for node in kubernetes.find_next_to_replace(change, state):
+        rolled = kubernetes.replace_pod(change, state, node)
+        cost = rolled.cost.plus(OrderCost(commands=COMMANDS_PER_ROLL))
+        yield ModelStep(ModelCommand(CommandKind.ROLL, node), rolled.state, cost)
