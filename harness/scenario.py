@@ -5,49 +5,43 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from harness._scenario.faulty_run import FaultyRun
+from harness._scenario.kick import kick_server
 from harness._scenario.observation import Observation, ObservedBlock
 from harness._scenario.outcome import Outcome
 from harness._scenario.outcome import expected_addresses as expected_addresses  # noqa: PLC0414
 from harness._scenario.outcome import read_end_state as read_end_state  # noqa: PLC0414
 from harness._scenario.session import QuorumLoss as QuorumLoss  # noqa: PLC0414
-from harness._scenario.session import ScenarioExecutor, label_procedure
-from harness._scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, has_recovered, wait_until_healthy
+from harness._scenario.session import ScenarioExecutor as ScenarioExecutor  # noqa: PLC0414
+from harness._scenario.session import label_procedure
+from harness._scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_healthy
 from harness._scenario.waits import NORTHD_TIMEOUT as NORTHD_TIMEOUT  # noqa: PLC0414
 from harness._scenario.waits import REPLICATION_DELAY as REPLICATION_DELAY  # noqa: PLC0414
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._commands import CommandCall, require_command_log
-from harness.cluster.addresses import raft_address
-from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan
+from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import TODAY, ClusterSpec
-from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import LabExecutor
 from harness.executors._setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, Invariant, Violation
-from harness.procedures._handover import drop_finished_steps, plan_final_steps
 from harness.procedures._node_stop import check_live_stop
-from harness.procedures._pending_steps import PendingSteps, StepTracker
 from harness.procedures._stop_checks import is_allowed
 from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.procedures.steps import DeletePod
 from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
 from harness.report._switch_text import format_run_restarts
 from harness.report.scenario_runs import ExemptedViolation, current_log
-from harness.runner import Pace, Progress
-from harness.runner.runner import MEMBERSHIP_VERBS
+from harness.runner import Pace
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
-from harness.runner.session import AttemptResult
 
 if TYPE_CHECKING:
     from harness.executors.kind.applications import ApplicationImpact
@@ -72,6 +66,22 @@ _NORMAL_STALL = 5.0
 
 ClusterFactory = Callable[..., LabExecutor]
 T = TypeVar("T")
+
+
+def cluster(
+    make: ClusterFactory, members: int, spares: int = 0, *, kube_ovn: str = "", **options: object
+) -> LabExecutor:
+    """Create a cluster with the ``ovn`` fixture. ``options`` are further fields of :class:`ClusterSpec`.
+
+    ``kube_ovn`` selects a release, such as ``v1.16.2``, with the OVS that it ships and a current Kubernetes.
+    """
+    if kube_ovn:
+        if "versions" in options:
+            raise ValueError("kube_ovn and versions cannot be combined")
+        if not (ovs := ovs_patch_release(kube_ovn)):
+            raise ValueError(f"kube_ovn must be a release since v1.10.0, such as v1.16.2, not {kube_ovn!r}")
+        options["versions"] = replace(TODAY, kube_ovn=kube_ovn, ovs=ovs)
+    return make(ClusterSpec(members=members, spares=spares, **options))  # type: ignore[arg-type]
 
 
 def observe(
@@ -124,80 +134,12 @@ def swap_with_faults(
     member, it is also ended once the run has finished.
     """
     __tracebackhide__ = True
-    view = executor.view()
-    plan = create_plan(view)
-    if not 1 <= from_step <= len(plan.steps):
-        raise ValueError(f"from_step must be between 1 and {len(plan.steps)}, the length of the plan, not {from_step}")
-    injected = [timed.fault for timed in faults.faults]
-    faulty = {name for fault in injected for name in fault.nodes}
-    last_fault_at: float | None = None
-
-    tracker = StepTracker(plan if plan.verb in MEMBERSHIP_VERBS else replace(plan, steps=()), view, None)
-
-    def watch(session: ScenarioExecutor, progress: Progress) -> None:
-        nonlocal last_fault_at
-        session.note_progress(progress)
-        if progress.kind in ("done", "skipped"):
-            tracker.finish(progress.number)
-        if last_fault_at is None and progress.number == from_step:
-            last_fault_at = executor.now() + max((timed.after for timed in faults.faults), default=0.0)
-            session.monitor.context.forgiven |= {node.address for node in view.nodes if node.name in faulty}
-            if _has_lasting_fault(injected):
-                session.monitor.context.faults_end_at = math.inf
-            executor.arm(faults)
-
-    def run_and_resume(session: ScenarioExecutor) -> AttemptResult:
-        nonlocal tracker
-        attempt = session.attempt(plan, watch=partial(watch, session))
-        if last_fault_at is None:  # The run stopped before any fault, so resuming it would hide a bug.
-            return attempt
-        for number in range(1, MAX_RESUMES + 1):
-            if attempt.error is None:
-                break
-            session.ended(attempt.outcome, attempt.reason)
-            session.sleep(max(RESUME_DELAY, last_fault_at - executor.now()))
-            if number == MAX_RESUMES:
-                _end_faults(session, injected)
-            remaining = _plan_resumption(executor, create_plan, plan, tracker.pending)
-            if plan.verb in MEMBERSHIP_VERBS:
-                tracker = StepTracker(remaining, executor.view(), tracker.pending)
-            attempt = session.attempt(remaining, watch=partial(watch, session))
-        if attempt.error is None and (error := tracker.check_end(executor.view())) is not None:
-            session.trace.record_planning_error(executor.now(), error)
-            raise error
-        # A fault may be due after the plan has finished, so wait for the last fault and for the recovery from it.
-        if attempt.error is None:
-            session.sleep(last_fault_at + executor.timing.poll - executor.now())
-            members = {node.name for node in executor.view().labelled()}
-            _end_faults(session, (fault for fault in injected if members.intersection(fault.nodes)))
-            session.wait(
-                lambda: has_recovered(session.view()), HEALTHY_TIMEOUT, "the cluster to recover from the faults"
-            )
-        return attempt
-
-    with ObservedBlock(executor, plan, settle=True, own=own) as observation:
-        observation.run_attempts(run_and_resume)
+    faulty_run = FaultyRun(
+        executor, create_plan, faults, from_step=from_step, max_resumes=MAX_RESUMES, resume_delay=RESUME_DELAY
+    )
+    with ObservedBlock(executor, faulty_run.plan, settle=True, own=own) as observation:
+        observation.run_attempts(faulty_run.run)
     return observation.outcome
-
-
-def _plan_resumption(
-    executor: LabExecutor, create_plan: Callable[[ClusterView], Plan], first_plan: Plan, pending: PendingSteps
-) -> Plan:
-    """Return the plan that ``ovnswap resume`` would run after ``first_plan`` has stopped."""
-    view = executor.view()
-
-    def build_guarded_plan(current: ClusterView) -> Plan:
-        return build_reference_plan(PlanRequest.from_plan(first_plan), current, executor.files)
-
-    try:
-        if pending.steps:
-            build_guarded_plan(view)  # A plain list of steps does not notice that the members are final.
-        return drop_finished_steps(create_plan(view), view, pending)
-    except NothingToDo:
-        final = (
-            plan_final_steps(view, pending, build_guarded_plan, create_plan, executor.files) if pending.steps else None
-        )
-        return final or replace(first_plan, steps=())
 
 
 def command_calls(executor: LabExecutor) -> tuple[CommandCall, ...]:
@@ -213,32 +155,6 @@ def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[
     if not exit_codes or not all(isinstance(code, int) for code in exit_codes):
         raise ValueError(f"exit_codes must have at least one integer, such as [1, 0], not {exit_codes!r}")
     require_command_log(executor).set_results(title, exit_codes, seconds)
-
-
-def _has_lasting_fault(faults: Sequence[Fault]) -> bool:
-    """Return whether one of ``faults`` lasts until it is ended, and no later one ends it."""
-    for index, fault in enumerate(faults):
-        ending = FAULT_PROPERTIES[fault.kind].ended_by
-        endings = (later for later in faults[index + 1 :] if later.kind is ending)
-        if ending is not None and not any(later.nodes in ((), fault.nodes) for later in endings):
-            return True
-    return False
-
-
-def _end_faults(session: ScenarioExecutor, faults: Iterable[Fault]) -> None:
-    """End those ``faults`` that are still active, and give the cluster time to recover from them."""
-    endings = [(FAULT_PROPERTIES[fault.kind].ended_by, fault.nodes) for fault in faults]
-    was_active = False
-    for kind in CLEARING_FAULTS:
-        for ending, nodes in endings:
-            if ending is kind:
-                was_active |= session.inject(Fault(kind, () if kind is FaultKind.HEAL else nodes))
-    context = session.monitor.context
-    context.faults_end_at = min(context.faults_end_at, session.now())
-    if was_active:
-        session.sleep(RESUME_DELAY)
-        with suppress(WaitTimeout):  # An incomplete change can keep the cluster unhealthy.
-            session.wait(lambda: has_recovered(session.view()), HEALTHY_TIMEOUT, "the end of the faults")
 
 
 def exempted_violations(outcome: Outcome) -> list[Violation]:
@@ -404,27 +320,8 @@ def kick(executor: LabExecutor, name: str, databases: Iterable[Database] = DATAB
     Return whether each removal was committed within one election. Without quorum it is not, which is not an error.
     """
     address = lookup.find_node(executor.view(), name).address
-    results = [_kick_server(executor, database, address) for database in databases]
+    results = [kick_server(executor, database, address) for database in databases]
     return all(results)
-
-
-def _kick_server(executor: LabExecutor, database: Database, address: str) -> bool:
-    with suppress(WaitTimeout):
-        executor.wait(lambda: executor.view().leader(database), executor.timing.election, f"a {database} leader")
-    view = executor.view()
-    server = view.leader(database) or next(iter(view.statuses(database)), None)
-    if server is None or not executor.kick(database, server[0], raft_address(address, database.raft_port)).ok:
-        return False
-    try:
-        is_committed = partial(_is_removed, executor, database, address)
-        executor.wait(is_committed, executor.timing.election, f"the removal of {address} from {database}")
-    except WaitTimeout:
-        return False
-    return True
-
-
-def _is_removed(executor: LabExecutor, database: Database, address: str) -> bool:
-    return health.removed_everywhere(executor.view(), database, address, ignore={address}) is None
 
 
 def restore_missing_pods(executor: LabExecutor) -> None:
@@ -469,19 +366,3 @@ def measure_applications(executor: LabExecutor, node: str) -> AbstractContextMan
     if not isinstance(executor, KindExecutor):
         raise TypeError("measure_applications requires a cluster on the kind backend")
     return applications.measure_applications(executor, node)
-
-
-def cluster(
-    make: ClusterFactory, members: int, spares: int = 0, *, kube_ovn: str = "", **options: object
-) -> LabExecutor:
-    """Create a cluster with the ``ovn`` fixture. ``options`` are further fields of :class:`ClusterSpec`.
-
-    ``kube_ovn`` selects a release, such as ``v1.16.2``, with the OVS that it ships and a current Kubernetes.
-    """
-    if kube_ovn:
-        if "versions" in options:
-            raise ValueError("kube_ovn and versions cannot be combined")
-        if not (ovs := ovs_patch_release(kube_ovn)):
-            raise ValueError(f"kube_ovn must be a release since v1.10.0, such as v1.16.2, not {kube_ovn!r}")
-        options["versions"] = replace(TODAY, kube_ovn=kube_ovn, ovs=ovs)
-    return make(ClusterSpec(members=members, spares=spares, **options))  # type: ignore[arg-type]
