@@ -17,7 +17,7 @@ import tempfile
 import uuid
 from pathlib import Path
 
-from harness.cluster._copy_scripts import CONVERT, LOAD
+from harness.cluster._backups.copy_scripts import CONVERT, LOAD
 from harness.cluster.backup_file import as_standalone
 
 SCHEMA = Path("/usr/share/ovn/ovn-sb.ovsschema")

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from harness.cluster import ClusterView, Database, NodeFiles, Report, RolloutStatus
-    from harness.cluster._port_owners import OwnerResource
+    from harness.cluster._ports.owners import OwnerResource
     from harness.cluster.client_history import Client
     from harness.cluster.faults import Fault, FaultKind, FaultPlan
     from harness.cluster.raft_events import RaftEvent

@@ -23,7 +23,7 @@ from harness._scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_heal
 from harness._scenario.waits import NORTHD_TIMEOUT as NORTHD_TIMEOUT  # noqa: PLC0414
 from harness._scenario.waits import REPLICATION_DELAY as REPLICATION_DELAY  # noqa: PLC0414
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._commands import CommandCall, require_command_log
+from harness.cluster._runs.commands import CommandCall, require_command_log
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
@@ -31,8 +31,8 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.executor import LabExecutor
 from harness.executors._setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, Invariant, Violation
-from harness.procedures._node_stop import check_live_stop
-from harness.procedures._stop_checks import is_allowed
+from harness.procedures._stop.checks import is_allowed
+from harness.procedures._stop.live import check_live_stop
 from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup

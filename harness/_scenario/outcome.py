@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from harness._scenario.session import QuorumLoss, ScenarioExecutor
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor

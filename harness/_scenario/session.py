@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 from _ovnswap_pytest import _step_times
 from harness.cluster import DATABASES, Database, health
-from harness.cluster._explanation import Explanation
+from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan

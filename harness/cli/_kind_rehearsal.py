@@ -29,8 +29,8 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
 from harness.rehearsal.single_run import Verdict
-from harness.report import _comparison as formatting
 from harness.report import json_data
+from harness.report._rehearsal import comparison as formatting
 from harness.report.wording import format_count
 from harness.runner.recorder import RunRecorder
 

@@ -40,8 +40,8 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data as data
-from harness.report._brief import format_first_failure
-from harness.report._lab_origin import UNKNOWN_ORIGIN, LabOrigin
+from harness.report._rehearsal.brief import format_first_failure
+from harness.report._rehearsal.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_live import RehearsalLive
 from harness.report.rehearsal_plan import step_lines
 from harness.report.rehearsal_text import (

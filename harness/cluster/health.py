@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
-from harness.cluster._symptom import with_symptom
+from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG
 from harness.cluster.problem_tags import ForeignServer, NoLeader, ProblemKind, StaleMembers, Unresponsive

@@ -10,8 +10,8 @@ from typing import Any
 
 from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
 from harness.cluster import gitops as managers
-from harness.cluster._pod_messages import find_pod_messages
-from harness.cluster._unused_lists import omit_unused
+from harness.cluster._logs.pod_messages import find_pod_messages
+from harness.cluster._ovs_restart.unused_lists import omit_unused
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.sizes import read_memory_limit

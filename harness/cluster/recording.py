@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from harness.cluster import Database
-from harness.cluster._explanation import Explanation
+from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
-from harness.cluster._acceptance import Acceptance
-from harness.cluster._evidence import Certificate, ChainCheck, Evidence
 from harness.cluster._file_source import FileSource
-from harness.cluster._log_lines import Message
+from harness.cluster._logs.acceptance import Acceptance
+from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
+from harness.cluster._logs.lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord

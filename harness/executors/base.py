@@ -22,7 +22,7 @@ from harness.cluster import (
     saved_fields,
 )
 from harness.cluster import gitops as managers
-from harness.cluster._commands import CommandRunner
+from harness.cluster._runs.commands import CommandRunner
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR

@@ -15,10 +15,10 @@ from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
-from harness.cluster._commands import CommandLog
-from harness.cluster._pod_stops import PodStop, StopReason
-from harness.cluster._sb_remote import OVS_APP
-from harness.cluster._switch_restarts import SwitchReader
+from harness.cluster._ovs_restart.counting import SwitchReader
+from harness.cluster._ovs_restart.sb_remote import OVS_APP
+from harness.cluster._runs.commands import CommandLog
+from harness.cluster._runs.pod_stops import PodStop, StopReason
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan

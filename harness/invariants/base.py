@@ -14,7 +14,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
-from harness.cluster._quorum import QuorumSample
+from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.client_history import History
 from harness.util.tagged_text import find_tag, keep_tags, tag
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
-from harness.cluster._symptom import QUOTED_ERROR, with_symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
 from harness.cluster.problem_tags import ProblemKind

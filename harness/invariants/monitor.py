@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from harness.cluster import ClusterView
-from harness.cluster._quorum import QuorumSample
+from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.raft_events import RaftEvent
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation

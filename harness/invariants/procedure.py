@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 from itertools import product
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
-from harness.cluster._deferred_lists import can_defer, find_deferred
-from harness.cluster._quorum import QuorumSample, sample_from_view
-from harness.cluster._symptom import with_symptom
+from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
+from harness.cluster._runs.quorum import QuorumSample, sample_from_view
+from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing

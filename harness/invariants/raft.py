@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._symptom import with_symptom
+from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.failure_templates import LOST_ROWS, READ_REGRESSION
 from harness.cluster.health import majority
 from harness.invariants.actions import Ending, OperatorAction

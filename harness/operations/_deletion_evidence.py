@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import DATABASES, ClusterView, Database, Node
 from harness.cluster._deletion_evidence import DeletionEvidence
-from harness.cluster._port_match import NO_MATCH, match_ports
+from harness.cluster._ports.match import NO_MATCH, match_ports
 from harness.errors import OvnswapError
-from harness.operations._served_cluster import (
+from harness.operations._verify.served_cluster import (
     INTERFACE_OWNERS,
     confirm_missing,
     describe_empty_nb,

@@ -8,16 +8,15 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from harness.cluster import CENTRAL, ClusterView, kube_objects
-from harness.cluster._acceptance import Acceptance
+from harness.cluster._logs.acceptance import Acceptance
 from harness.cluster.addresses import split_list
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import Locked
 from harness.operations import connection
 from harness.operations._deletion_evidence import DeletionEvidenceReader
-from harness.operations._evidence import add_evidence
+from harness.operations._logs.evidence import add_evidence
 from harness.operations.history import unfinished_change
-from harness.procedures._node_stop import check_live_stop, check_stop_quickly, prepare_stop
-from harness.procedures._stop_checks import (
+from harness.procedures._stop.checks import (
     NO_MEMBER,
     check_deletion,
     check_stop,
@@ -26,6 +25,7 @@ from harness.procedures._stop_checks import (
     resolve_nodes,
     select_members,
 )
+from harness.procedures._stop.live import check_live_stop, check_stop_quickly, prepare_stop
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 

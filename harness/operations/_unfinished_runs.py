@@ -6,8 +6,8 @@ from harness.cluster import ClusterView
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.run_record import RunRecord
 from harness.errors import NothingToDo, OvnswapError
+from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import with_inferred_address
-from harness.operations._step_records import find_author
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner.runner import can_roll_back, procedure_option
 

@@ -10,22 +10,22 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
-from harness.cluster._acceptance import Acceptance
-from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster._logs.acceptance import Acceptance
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
+from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
-from harness.operations._evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
-from harness.operations._evidence import add_evidence, find_started_unready_pods
-from harness.operations._step_records import find_author
+from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
+from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
 from harness.operations._unfinished_runs import has_work_left
 from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
-from harness.procedures._bootstrap_advice import compact_before_start
-from harness.procedures._pending_steps import PendingSteps
-from harness.procedures._remedy import Remedy, describe_impasse
+from harness.procedures._advice.bootstrap import compact_before_start
+from harness.procedures._advice.remedy import Remedy, describe_impasse
+from harness.procedures._custom.pending_steps import PendingSteps
 from harness.procedures.advice_tags import NeedsAccess
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan

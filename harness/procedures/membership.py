@@ -24,7 +24,7 @@ from harness.cluster import (
     placement,
     preflight,
 )
-from harness.cluster._deferred_lists import omit_deferrable
+from harness.cluster._ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
 from harness.cluster.procedure_names import PlanVerb, ProcedureName

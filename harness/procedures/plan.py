@@ -15,8 +15,8 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
-from harness.procedures._note_timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
-from harness.procedures._roll_arguments import complete_roll_steps
+from harness.procedures._custom.roll_arguments import complete_roll_steps
+from harness.procedures._notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import (
     AwaitVoter,

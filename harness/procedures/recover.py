@@ -9,11 +9,11 @@ stuck in ``joining``.
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
-from harness.cluster._restore_records import find_unfinished_restore
+from harness.cluster._backups.restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import NothingToDo
-from harness.procedures._outage_notes import add_stop_notes
+from harness.procedures._notes.outage import add_stop_notes
 from harness.procedures._recovery.compaction import add_compaction, is_compaction_unfinished
 from harness.procedures._recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures._recovery.decide import decide

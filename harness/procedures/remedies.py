@@ -16,9 +16,9 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
-from harness.procedures._bootstrap_advice import compact_before_start
-from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy, describe_impasse
-from harness.procedures._returning_members import ask_for_files, find_doubtful_hosts, pause_before_start
+from harness.procedures._advice.bootstrap import compact_before_start
+from harness.procedures._advice.remedy import CopyRecovery, FileComparison, Remedy, describe_impasse
+from harness.procedures._advice.returning_members import ask_for_files, find_doubtful_hosts, pause_before_start
 from harness.procedures.advice_tags import (
     Advice,
     InlineCommand,

@@ -22,7 +22,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import REPLICAS
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import diagnosis
-from harness.procedures._remedy import FileComparison
+from harness.procedures._advice.remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import non_members, tls

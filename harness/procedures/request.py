@@ -8,8 +8,8 @@ from functools import cache
 from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Database
-from harness.cluster._deferred_lists import DEFER_OPTION
-from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster._ovs_restart.deferred_lists import DEFER_OPTION
 from harness.cluster.database_copy import FileInspector as FileInspector  # noqa: PLC0414
 from harness.cluster.database_copy import inspect_nodes
 from harness.cluster.preflight import WARN
@@ -17,9 +17,9 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
-from harness.procedures._handover import drop_finished_steps, hand_over, plan_final_steps
-from harness.procedures._installer_notes import add_installer_notes
-from harness.procedures._pending_steps import PendingSteps
+from harness.procedures._custom.handover import drop_finished_steps, hand_over, plan_final_steps
+from harness.procedures._custom.pending_steps import PendingSteps
+from harness.procedures._notes.installer import add_installer_notes
 from harness.procedures._recovery.resume_restore import RESUMED
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
 from harness.procedures.plan import Plan, Target, is_python_procedure

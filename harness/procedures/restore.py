@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
-from harness.cluster._restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster._row_difference import RowDifference, TableDifference
+from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster._backups.row_difference import RowDifference, TableDifference
 from harness.cluster.backup_file import BackupFile, read_backup
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import REFUSED, Check
@@ -21,7 +21,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
-from harness.procedures._outage_notes import add_stop_notes, describe_outage
+from harness.procedures._notes.outage import add_stop_notes, describe_outage
 from harness.procedures._recovery.compaction import add_compaction
 from harness.procedures._recovery.facts import is_stopped
 from harness.procedures._recovery.final_steps import add_final_steps

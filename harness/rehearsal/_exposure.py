@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from harness.cluster._commands import require_command_log
+from harness.cluster._runs.commands import require_command_log
 from harness.cluster.health import margin
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Inconclusive, Interrupted, StepFailed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.rehearsal.case import PlannedFault
 
 

@@ -16,7 +16,7 @@ from itertools import islice, takewhile
 
 from harness import executors
 from harness.cluster import ClusterView
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError, PlanStale

@@ -31,7 +31,7 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from harness.cluster import ClusterView, Database
-from harness.cluster._symptom import QUOTED_ERROR, Symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb

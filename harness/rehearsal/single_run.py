@@ -15,8 +15,8 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._explanation import Explanation
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts
+from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
@@ -26,7 +26,7 @@ from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import Violation
 from harness.procedures import mutations
-from harness.procedures._pending_steps import PendingSteps, StepTracker
+from harness.procedures._custom.pending_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.file_guard import add_file_damage

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
-from harness.cluster._symptom import QUOTED_ERROR, Symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb

@@ -8,7 +8,7 @@ from dataclasses import dataclass, fields, replace
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView
-from harness.cluster._symptom import QUOTED_ERROR, with_symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from harness.cluster import Versions
 from harness.cluster._unexamined import describe_unexamined, find_unexamined
 from harness.cluster.kube_ovn_releases import parse_release
-from harness.report._brief import Remark
+from harness.report._rehearsal.brief import Remark
 from harness.util.phrases import join_names
 from harness.util.quoting import clean
 

@@ -17,8 +17,8 @@ from harness.procedures.steps import AwaitInOrder, Label, RunCommand, Step, Unla
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
-from harness.report._check_commands import format_label_selector
-from harness.report._guarded_commands import add_checks
+from harness.report._exports.check_commands import format_label_selector
+from harness.report._exports.guarded_commands import add_checks
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
 from harness.util.tagged_text import find_tag, has_tag, keep_tags

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.procedures._note_timing import NoteTiming, select_notes
+from harness.procedures._notes.timing import NoteTiming, select_notes
 from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
@@ -25,7 +25,7 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import estimate_durations, format_minutes
-from harness.report._cluster_identity import ClusterIdentity
+from harness.report._exports.cluster_identity import ClusterIdentity
 from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.plan_commands import CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import plan_marker, step_marker

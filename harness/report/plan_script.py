@@ -15,10 +15,10 @@ from functools import cache
 from importlib import resources
 
 from harness.cluster import CENTRAL, ClusterView, Fact
-from harness.cluster._copy_scripts import PRINT_BACKUP
+from harness.cluster._backups.copy_scripts import PRINT_BACKUP
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
-from harness.procedures._note_timing import NoteTiming, select_notes
+from harness.procedures._notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
@@ -38,8 +38,8 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
-from harness.report._cluster_identity import ClusterIdentity
-from harness.report._script_preconditions import add_precondition
+from harness.report._exports.cluster_identity import ClusterIdentity
+from harness.report._exports.script_preconditions import add_precondition
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, rollback_commands, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines

@@ -22,7 +22,7 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
-from harness.report._cluster_identity import ClusterIdentity
+from harness.report._exports.cluster_identity import ClusterIdentity
 from harness.report._switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (

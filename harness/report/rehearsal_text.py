@@ -27,8 +27,15 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_metrics_data
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
-from harness.report._brief import WIDTH, Remark, describe_cause, format_remarks, list_disruptions, list_omissions
-from harness.report._exposure_text import exposure_data, exposure_lines
+from harness.report._rehearsal.brief import (
+    WIDTH,
+    Remark,
+    describe_cause,
+    format_remarks,
+    list_disruptions,
+    list_omissions,
+)
+from harness.report._rehearsal.exposure_text import exposure_data, exposure_lines
 from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report._tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count

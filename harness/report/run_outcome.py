@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import DATABASES, Database, backup_file
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.client_history import History
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
-from harness.procedures._note_timing import NoteTiming, select_notes
+from harness.procedures._notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
 from harness.procedures.steps._restore import FollowUp

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
-from harness.cluster._deferred_lists import find_deferred
+from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Standing

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
-from harness.cluster._deferred_lists import find_deferred
+from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.executor import LabExecutor, WaitTimeout

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster import Database
-from harness.cluster._pod_stops import PodStop, read_pod_stops
-from harness.cluster._quorum import QuorumReader, watch_quorum
-from harness.cluster._switch_restarts import SwitchReader, watch_switches
+from harness.cluster._ovs_restart.counting import SwitchReader, watch_switches
+from harness.cluster._runs.pod_stops import PodStop, read_pod_stops
+from harness.cluster._runs.quorum import QuorumReader, watch_quorum
 from harness.cluster.faults import FaultKind
 from harness.executor import (
     AgentRemotes,

@@ -14,8 +14,8 @@ from functools import partial
 from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._quorum import watch_quorum
-from harness.cluster._switch_restarts import watch_switches
+from harness.cluster._ovs_restart.counting import watch_switches
+from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind

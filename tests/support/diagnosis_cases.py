@@ -18,8 +18,8 @@ from harness.cluster import (
     Report,
     ServerEntry,
 )
-from harness.cluster._evidence import Certificate, ChainCheck, Evidence
-from harness.cluster._log_lines import Message, Severity, Subject, parse_log_line
+from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
+from harness.cluster._logs.lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.addresses import raft_address
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState

@@ -14,7 +14,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report._lab_origin import LabOrigin
+from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report.page import Page
 from harness.report.rehearsal_page import rehearsal_page
 from tests.support.html_page import recording

@@ -28,7 +28,7 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent
 from harness.addons.lab.practice_report import abbreviate
 from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.cluster._switch_restarts import find_worst_restarts
+from harness.cluster._ovs_restart.counting import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.verdict import MAX_STALL_SECONDS

@@ -11,18 +11,18 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from harness.addons.gate import stages as all_stages
-from harness.addons.gate._baseline import (
+from harness.addons.gate._baselines.compare import (
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.addons.gate._cases.other_releases import OtherReleaseRun
+from harness.addons.gate._cases.schedule import CaseSchedule
+from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
 from harness.addons.gate._export_versions import select_export_profiles
 from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._other_releases import OtherReleaseRun
-from harness.addons.gate._schedule import CaseSchedule
-from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate._step_locations import add_step_locations, describe_for_python
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
@@ -46,7 +46,7 @@ from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.cluster import Versions
-from harness.cluster._explanation import Explanation, StepReference
+from harness.cluster._runs.explanation import Explanation, StepReference
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.invariants.base import find_violation_time

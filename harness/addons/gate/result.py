@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from harness.addons.gate._cases.other_releases import OtherReleaseRun
+from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate._exemptions import CANNOT_RESUME
 from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate._lint_levels import demote_guesses
 from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
-from harness.addons.gate._other_releases import OtherReleaseRun
-from harness.addons.gate._selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
-from harness.cluster._explanation import Explanation
-from harness.cluster._switch_restarts import SwitchRestarts, find_worst_restarts
+from harness.cluster._ovs_restart.counting import SwitchRestarts, find_worst_restarts
+from harness.cluster._runs.explanation import Explanation
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
 from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
-from harness.addons.gate._script_backups import check_backups
-from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.addons.gate._script_summary import summarize_script_run
+from harness.addons.gate._scripts.backups import check_backups
+from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
@@ -48,7 +48,7 @@ from harness.addons.runbooks.player import READING_SECONDS
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
 from harness.addons.runbooks.tracer import find_script_branches
 from harness.cluster import CENTRAL
-from harness.cluster._pod_stops import StopReason
+from harness.cluster._runs.pod_stops import StopReason
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
@@ -62,7 +62,7 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
-from harness.report._exposure_text import exposure_data, exposure_facts
+from harness.report._rehearsal.exposure_text import exposure_data, exposure_facts
 from harness.report._switch_text import format_run_restarts, format_switch_facts, serialize_restarts
 from harness.report.json_data import dump
 from harness.report.rehearsal_text import event_log_lines, summary_data

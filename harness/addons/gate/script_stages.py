@@ -13,24 +13,24 @@ from pathlib import Path
 
 from harness.addons.gate import corpus_stage
 from harness.addons.gate import script_campaign as as_is
-from harness.addons.gate._baseline import (
+from harness.addons.gate._baselines.compare import (
     BaselineRunner,
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.addons.gate._baselines.script import ProgramBaseline
+from harness.addons.gate._baselines.step_changes import StepChanges
+from harness.addons.gate._cases.fault_order import describe_script_sites, order_faults
+from harness.addons.gate._cases.hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._fault_order import describe_script_sites, order_faults
-from harness.addons.gate._hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate._not_simulated import drop_executed_lines
-from harness.addons.gate._program_lab import infer_program_lab
-from harness.addons.gate._script_baseline import ProgramBaseline
-from harness.addons.gate._script_controls import ScriptExemptions
-from harness.addons.gate._script_explanation import explain_script_failure
-from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.addons.gate._script_summary import summarize_script_run
-from harness.addons.gate._step_changes import StepChanges
+from harness.addons.gate._scripts.controls import ScriptExemptions
+from harness.addons.gate._scripts.explanation import explain_script_failure
+from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.addons.gate._scripts.program_lab import infer_program_lab
+from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.engine import (

@@ -17,10 +17,10 @@ from harness.cluster import health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
-from harness.procedures import _node_stop as node_stop
 from harness.procedures import diagnosis
-from harness.procedures._replication_watch import ReplicationWatch
-from harness.procedures._stop_checks import check_deletion, is_allowed, resolve_nodes, select_members
+from harness.procedures._stop import live as node_stop
+from harness.procedures._stop.checks import check_deletion, is_allowed, resolve_nodes, select_members
+from harness.procedures._stop.replication_watch import ReplicationWatch
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
 from harness.report._stop_verdict import format_stop_verdict

@@ -13,8 +13,8 @@ from harness.addons.lab.machine_events import Infrastructure
 from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC0414
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
-from harness.cluster._switch_restarts import SwitchRestarts
-from harness.cluster._symptom import with_symptom
+from harness.cluster._ovs_restart.counting import SwitchRestarts
+from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import MarkKind, Recording

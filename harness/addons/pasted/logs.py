@@ -1,4 +1,4 @@
-"""Interpret well-known log lines of ovsdb-server and ovn-central. :mod:`._evidence` rates all other lines."""
+"""Interpret well-known log lines of ovsdb-server and ovn-central. :mod:`harness.cluster._logs` rates the others."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster._log_lines import MEANINGS as _MEANINGS
+from harness.cluster._logs.lines import MEANINGS as _MEANINGS
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,8 +23,8 @@ from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.operations._node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
-from harness.procedures import _stop_checks as stop_checks
-from harness.procedures._node_stop import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
+from harness.procedures._stop import checks as stop_checks
+from harness.procedures._stop.live import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
 from harness.report._heartbeat import Heartbeat
 from harness.report._stop_verdict import format_stop_verdict
 from harness.util._durations import parse_seconds

@@ -27,7 +27,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
-from harness.operations._restore_difference import with_comparison
+from harness.operations._backups.restore_difference import with_comparison
 from harness.operations.changes import apply_change
 from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
 from harness.operations.replan import replan

@@ -24,13 +24,13 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.operations import connection
-from harness.operations._port_checks import preview_ports
-from harness.operations._restore_difference import with_comparison
+from harness.operations._backups.port_checks import preview_ports
+from harness.operations._backups.restore_difference import with_comparison
 from harness.operations.apply import REQUIRED_ROLES
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import inspect_cluster
 from harness.operations.replan import rehearsal_advice, replan, require_rehearsal
-from harness.procedures._installer_notes import find_tool_to_suspend
+from harness.procedures._notes.installer import find_tool_to_suspend
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input as between
 from harness.procedures.diagnosis.conditions import storage

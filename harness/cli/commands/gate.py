@@ -12,9 +12,9 @@ from pathlib import Path
 import click
 
 from harness.addons.gate import corpus_stage, program_result
-from harness.addons.gate._approvals import APPROVALS_FILE, apply_approvals, parse_approvals
+from harness.addons.gate._baselines.approvals import APPROVALS_FILE, apply_approvals, parse_approvals
+from harness.addons.gate._cases.selection import CaseSelection, Shard
 from harness.addons.gate._config import CONFIG_FILE
-from harness.addons.gate._selection import CaseSelection, Shard
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult

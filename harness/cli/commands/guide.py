@@ -26,14 +26,14 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply as operate
-from harness.operations._local_commands import allow_commands
-from harness.operations._rebuild_progress import add_initial_progress
-from harness.operations._start_checks import add_start_checks
-from harness.operations._step_records import StepRecorder, with_pending_steps
+from harness.operations._backups.rebuild_progress import add_initial_progress
+from harness.operations._custom.local_commands import allow_commands
+from harness.operations._custom.start_checks import add_start_checks
+from harness.operations._custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.apply import check_release
 from harness.operations.execution import create_run_record
-from harness.procedures._note_timing import NoteTiming, select_notes
-from harness.procedures._pending_steps import PendingSteps
+from harness.procedures._custom.pending_steps import PendingSteps
+from harness.procedures._notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
@@ -41,7 +41,7 @@ from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
 from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, RunCommand, SetAside, Step
 from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
-from harness.report._guarded_commands import move_leader_off
+from harness.report._exports.guarded_commands import move_leader_off
 from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases

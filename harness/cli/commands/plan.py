@@ -23,14 +23,14 @@ from harness.cluster import ClusterView
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode
-from harness.operations._start_checks import add_start_checks
+from harness.operations._custom.start_checks import add_start_checks
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data as data
-from harness.report._cluster_identity import ClusterIdentity
+from harness.report._exports.cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
@@ -124,8 +124,8 @@ def _plan(
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
         if source.is_cluster and request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            from harness.operations._port_checks import add_port_preview
-            from harness.operations._restore_difference import with_comparison
+            from harness.operations._backups.port_checks import add_port_preview
+            from harness.operations._backups.restore_difference import with_comparison
 
             with cluster.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)

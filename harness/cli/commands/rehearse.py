@@ -70,7 +70,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data as data
-from harness.report._lab_origin import LabOrigin
+from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report._switch_text import format_run_restarts
 from harness.report._tested_releases import format_releases, serialize_releases
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data

@@ -14,17 +14,17 @@ from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
-from harness.cluster._backup_loading import has_ovsdb_tool, read_records
-from harness.cluster._backup_repair import diagnose_loading
+from harness.cluster._backups.loading import has_ovsdb_tool, read_records
+from harness.cluster._backups.repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, CONTINUED, DONE, RunRecord
 from harness.errors import BadInput, ExitCode
 from harness.operations import connection
-from harness.operations._backup_files import describe_partial_result, verify_backups
-from harness.operations._northd_check import verify_northd
-from harness.operations._not_checked import describe_incomplete_result
-from harness.operations._port_checks import verify_ports
+from harness.operations._backups.files import describe_partial_result, verify_backups
+from harness.operations._backups.port_checks import verify_ports
+from harness.operations._verify.northd import verify_northd
+from harness.operations._verify.not_checked import describe_incomplete_result
 from harness.operations.history import describe_run, inspect_cluster, resume_advice, unfinished_change
 from harness.procedures.remedies import diagnose
 from harness.report.status import build_status_report

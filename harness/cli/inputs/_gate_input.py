@@ -11,8 +11,8 @@ from itertools import product
 from pathlib import Path
 
 from harness.addons.gate import engine as judge
-from harness.addons.gate._baseline import compare_steps_by_cluster, merge_step_changes
-from harness.addons.gate._baseline_error import UnusableBaseline
+from harness.addons.gate._baselines.compare import compare_steps_by_cluster, merge_step_changes
+from harness.addons.gate._baselines.error import UnusableBaseline
 from harness.addons.gate._config import CONFIG_FILE
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
 from harness.addons.gate.engine import GateSettings
@@ -53,10 +53,10 @@ from harness.cli.output import (
 )
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, parsing_file
-from harness.procedures._own_steps import list_commands
+from harness.procedures._custom.own_steps import list_commands
 from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
-from harness.report._brief import format_first_failure
+from harness.report._rehearsal.brief import format_first_failure
 from harness.util.phrases import count_noun
 from harness.util.tagged_text import has_tag
 

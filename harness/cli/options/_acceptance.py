@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from harness.cli.options.common import shared_option
-from harness.cluster._acceptance import OPTION, Acceptance, parse_acceptance
+from harness.cluster._logs.acceptance import OPTION, Acceptance, parse_acceptance
 
 
 class _AcceptanceText(click.types.StringParamType):

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from harness.cluster import Database, kube_objects
-from harness.cluster._commands import CommandLog
+from harness.cluster._runs.commands import CommandLog
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan

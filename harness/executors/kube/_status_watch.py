@@ -16,9 +16,9 @@ from itertools import product
 from typing import NamedTuple
 
 from harness.cluster import DATABASES, Database, MemberStatus, Report
-from harness.cluster._peer_contact import PeerContact, find_contact
-from harness.cluster._polled_quorum import PolledQuorum
 from harness.executors.kube import ovsdb_commands, pod_exec
+from harness.executors.kube._peer_contact import PeerContact, find_contact
+from harness.executors.kube._polled_quorum import PolledQuorum
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
 

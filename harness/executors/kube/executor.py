@@ -16,10 +16,10 @@ from pathlib import Path
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster._northd_lock import QUERY as NORTHD_QUERIES
 from harness.cluster._northd_lock import build_northd_script
-from harness.cluster._port_owners import OwnerResource
-from harness.cluster._quorum import QuorumReader
-from harness.cluster._sb_remote import OVS_APP
-from harness.cluster._switch_restarts import RestartCounter, SwitchReader
+from harness.cluster._ovs_restart.counting import RestartCounter, SwitchReader
+from harness.cluster._ovs_restart.sb_remote import OVS_APP
+from harness.cluster._ports.owners import OwnerResource
+from harness.cluster._runs.quorum import QuorumReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command

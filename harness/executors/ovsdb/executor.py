@@ -21,9 +21,9 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
-from harness.cluster._copy_scripts import CONVERT, LOAD, TIMER_OPTION
-from harness.cluster._quorum import QuorumReader
-from harness.cluster._restore_scripts import STAGE, TRANSACT
+from harness.cluster._backups.copy_scripts import CONVERT, LOAD, TIMER_OPTION
+from harness.cluster._backups.restore_scripts import STAGE, TRANSACT
+from harness.cluster._runs.quorum import QuorumReader
 from harness.cluster.chassis import delete_command
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind

@@ -11,7 +11,7 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
-from harness.cluster._quorum import QuorumLog, QuorumReader
+from harness.cluster._runs.quorum import QuorumLog, QuorumReader
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
-from harness.cluster._deferred_lists import omit_deferrable
+from harness.cluster._ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import candidate_nodes
 from harness.errors import BadInput, NothingToDo

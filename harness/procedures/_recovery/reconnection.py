@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.cluster._deferred_lists import may_list_none
-from harness.cluster._sb_remote import OVS_APP
+from harness.cluster._ovs_restart.deferred_lists import may_list_none
+from harness.cluster._ovs_restart.sb_remote import OVS_APP
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup

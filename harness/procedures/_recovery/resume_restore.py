@@ -10,14 +10,15 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, health
-from harness.cluster._deferred_lists import omit_deferrable
+from harness.cluster._ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.database_copy import LAST_COPY, FileInspector, rank_copies
 from harness.cluster.preflight import OK, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, ONLINE, RunRecord
 from harness.errors import Refused
 from harness.procedures import steps
-from harness.procedures._bootstrap_advice import compact_before_start
+from harness.procedures._advice.bootstrap import compact_before_start
+from harness.procedures._advice.remedy import Remedy
 from harness.procedures._recovery.compaction import add_compaction
 from harness.procedures._recovery.decide_rebuild import arrange_cluster
 from harness.procedures._recovery.facts import RecoveryFacts, gather_facts, is_host_ready, is_stopped
@@ -25,7 +26,6 @@ from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import check_installation, create_plan
 from harness.procedures._recovery.plan_rebuild import build_server_steps
-from harness.procedures._remedy import Remedy
 from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step

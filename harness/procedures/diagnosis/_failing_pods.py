@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, ClusterView, Pod
-from harness.cluster._evidence import MIN_LOOP_RESTARTS, Evidence
-from harness.cluster._log_lines import Message, Severity, Subject, without_header
+from harness.cluster._logs.evidence import MIN_LOOP_RESTARTS, Evidence
+from harness.cluster._logs.lines import Message, Severity, Subject, without_header
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import Advice, OutputRequest, request_output
 from harness.procedures.diagnosis import advice_commands as kubectl

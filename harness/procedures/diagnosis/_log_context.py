@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
-from harness.cluster._acceptance import RECENT_ERROR
-from harness.cluster._evidence import Evidence
-from harness.cluster._log_lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
+from harness.cluster._logs.acceptance import RECENT_ERROR
+from harness.cluster._logs.evidence import Evidence
+from harness.cluster._logs.lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
 from harness.cluster.addresses import host_of
 from harness.cluster.kube_objects import canonical_address
 

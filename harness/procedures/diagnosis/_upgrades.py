@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
-from harness.cluster._evidence import START_SECONDS
+from harness.cluster._logs.evidence import START_SECONDS
 from harness.cluster._running_releases import find_running_pods, find_template_releases
 from harness.cluster.kube_ovn_releases import newest_examined
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, Check

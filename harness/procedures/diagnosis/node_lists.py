@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
-from harness.cluster._deferred_lists import can_defer
+from harness.cluster._ovs_restart.deferred_lists import can_defer
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
 from harness.cluster.saved_fields import has_temporary_min_ready

@@ -22,7 +22,7 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
-from harness.cluster._deferred_lists import can_defer, find_deferred
+from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster._running_releases import find_central_releases, find_deleting_release
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from harness.cluster import ClusterView, Fact, Node, Workload
-from harness.cluster._deferred_lists import DEFER_OPTION, can_defer, read_lists
+from harness.cluster._ovs_restart.deferred_lists import DEFER_OPTION, can_defer, read_lists
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures import steps
 from harness.procedures.planning import lookup

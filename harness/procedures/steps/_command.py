@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import ClusterView
-from harness.cluster._commands import require_command_runner
+from harness.cluster._runs.commands import require_command_runner
 from harness.errors import OvnswapError, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.steps._arguments import normalize_arguments

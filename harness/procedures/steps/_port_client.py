@@ -10,10 +10,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.cluster import Database
-from harness.cluster._port_rules import SuspectPort
-from harness.cluster._restore_scripts import MAX_ARGUMENT_BYTES
-from harness.cluster._router_ports import SELECT_ROUTER_PORTS, RouterPort, parse_router_ports
-from harness.cluster._switch_ports import (
+from harness.cluster._backups.restore_scripts import MAX_ARGUMENT_BYTES
+from harness.cluster._ports.router_ports import SELECT_ROUTER_PORTS, RouterPort, parse_router_ports
+from harness.cluster._ports.rows import (
     SELECT_SWITCHES,
     SELECT_USED_SWITCHES,
     Switch,
@@ -24,6 +23,7 @@ from harness.cluster._switch_ports import (
     parse_port,
     select_port,
 )
+from harness.cluster._ports.rules import SuspectPort
 from harness.errors import StepFailed
 from harness.executor import PortAccess, Reply
 from harness.procedures.steps._port_comparison import compare_ports

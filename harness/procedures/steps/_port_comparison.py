@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from harness.cluster._port_match import NO_MATCH, PortMatch, match_ports
-from harness.cluster._port_owners import SWITCH_PORT_OWNERS, OwnerResource, PortOwners
-from harness.cluster._port_rules import SuspectPort, classify_port, find_wrong_pin, is_managed
-from harness.cluster._router_ports import RouterPort, find_orphans
-from harness.cluster._switch_ports import SwitchPort
+from harness.cluster._ports.match import NO_MATCH, PortMatch, match_ports
+from harness.cluster._ports.owners import SWITCH_PORT_OWNERS, OwnerResource, PortOwners
+from harness.cluster._ports.router_ports import RouterPort, find_orphans
+from harness.cluster._ports.rows import SwitchPort
+from harness.cluster._ports.rules import SuspectPort, classify_port, find_wrong_pin, is_managed
 from harness.executor import PortAccess
 
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.cluster import ClusterView, Database, NodeFiles
-from harness.cluster._port_rules import SuspectPort
-from harness.cluster._router_ports import RouterPort
-from harness.cluster._switch_ports import PIN_OPTIONS
+from harness.cluster._ports.router_ports import RouterPort
+from harness.cluster._ports.rows import PIN_OPTIONS
+from harness.cluster._ports.rules import SuspectPort
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, PortAccess, Reply, WaitTimeout, find_port_access
 from harness.procedures.steps import command_lines as lines

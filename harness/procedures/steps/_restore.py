@@ -16,10 +16,10 @@ from pathlib import Path
 from typing import Any, ClassVar, cast
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
-from harness.cluster._compression import FORMAT_SUFFIXES, decompress, detect_compression
-from harness.cluster._copy_scripts import as_one_line
-from harness.cluster._restore_scripts import NOT_SENT, STAGE
-from harness.cluster._row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
+from harness.cluster._backups.compression import FORMAT_SUFFIXES, decompress, detect_compression
+from harness.cluster._backups.copy_scripts import as_one_line
+from harness.cluster._backups.restore_scripts import NOT_SENT, STAGE
+from harness.cluster._backups.row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
 from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES, check_readable
 from harness.cluster.backup_sources import select_sources
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed

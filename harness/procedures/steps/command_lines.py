@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
-from harness.cluster._copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster._backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, rollout_order
-from harness.cluster._unused_lists import is_unused
+from harness.cluster._ovs_restart.unused_lists import is_unused
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed

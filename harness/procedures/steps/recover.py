@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
-from harness.cluster._copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
-from harness.cluster._installed_cluster import InstalledCluster
+from harness.cluster._backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
+from harness.cluster._backups.installed_cluster import InstalledCluster
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from harness.cluster import DATABASES, health
-from harness.cluster._quorum import watch_quorum
+from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.forecast import Standing
 from harness.executor import Capability, LabExecutor, WaitTimeout
 

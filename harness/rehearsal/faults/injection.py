@@ -15,7 +15,7 @@ from functools import partial
 from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._commands import require_command_log
+from harness.cluster._runs.commands import require_command_log
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName

@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, health
-from harness.cluster._symptom import QUOTED_ERROR, Symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
-from harness.cluster._pod_stops import PodStop, StopReason, read_pod_stops
-from harness.cluster._quorum import QuorumSample
+from harness.cluster._runs.pod_stops import PodStop, StopReason, read_pod_stops
+from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultKind
 from harness.cluster.names import CONTROLLER
 from harness.executor import Capability, LabExecutor

@@ -8,8 +8,8 @@ from itertools import takewhile
 from math import inf
 
 from harness.cluster import Database
-from harness.cluster._explanation import Explanation, format_clock
-from harness.cluster._quorum import QuorumSample
+from harness.cluster._runs.explanation import Explanation, format_clock
+from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import ProblemKind, SetBy
@@ -19,7 +19,7 @@ from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
-from harness.procedures._pending_steps import StepsNotRun
+from harness.procedures._custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps._command import CommandFailed
 from harness.runner._explain import remedies

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from harness.cluster import ClusterView, Database
-from harness.cluster._explanation import format_clock
+from harness.cluster._runs.explanation import format_clock
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_history import History
 from harness.cluster.names import CONTROLLER

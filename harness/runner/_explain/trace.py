@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from harness.cluster import ClusterView
-from harness.cluster._explanation import StepReference
+from harness.cluster._runs.explanation import StepReference
 from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
 from harness.procedures.plan import Plan, is_python_procedure

@@ -19,8 +19,8 @@ from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.operations import _evidence
-from harness.operations._pod_evidence import LOG_FILES, PodOutput
+from harness.operations._logs import evidence as _evidence
+from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput
 from tests.support.truth.advice_follower import Advice, AdviceFollower, RunOutcome, parse_command
 from tests.support.truth.console import run_command
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.procedures import _returning_members, remedies
+from harness.procedures import remedies
+from harness.procedures._advice import returning_members
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import RunOutcome
 
@@ -32,7 +33,7 @@ def test_advice_reads_files_and_keeps_quorum_if_member_without_pod_has_lost_them
 
 
 def test_trusting_unread_files_costs_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
-    no_doubt = _returning_members.DoubtfulHosts(lost=frozenset(), unread=frozenset())
+    no_doubt = returning_members.DoubtfulHosts(lost=frozenset(), unread=frozenset())
     monkeypatch.setattr(remedies, "find_doubtful_hosts", lambda *_: no_doubt)
     assert run_state(SEED, WITHOUT_POD.format(fault=WIPED)).damage
 

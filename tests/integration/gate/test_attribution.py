@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._script_explanation import explain_script_failure
+from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.invariants.base import find_invariant_id

@@ -7,7 +7,7 @@ import pytest
 
 from bench.pairs import PAIRS_DIR
 from harness import executors
-from harness.addons.gate._script_explanation import explain_script_failure
+from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.gate.subject import subjects_from_file
 from harness.addons.runbooks.execution.program import infer_program_cluster

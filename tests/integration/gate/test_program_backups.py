@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._script_backups import check_backups
+from harness.addons.gate._scripts.backups import check_backups
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL
-from harness.cluster._log_lines import Severity, parse_log_line
+from harness.cluster._logs.lines import Severity, parse_log_line
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap

@@ -12,7 +12,7 @@ import pytest
 from harness import run
 from harness.errors import ExitCode, StepFailed
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations import _step_records
+from harness.operations._custom import step_records
 from harness.operations.connection import ClusterRef
 from harness.procedures import steps
 from tests.support import team_procedures
@@ -54,7 +54,7 @@ def members(operators):
 
 def kill_at_step(operators, number, kind, *arguments):
     """Kill the run at the start of a step, or at its end, before that is recorded."""
-    watch = _step_records.StepRecorder.watch
+    watch = step_records.StepRecorder.watch
 
     def watch_or_die(recorder, progress):
         assert progress.total <= MAX_STEPS
@@ -63,7 +63,7 @@ def kill_at_step(operators, number, kind, *arguments):
         watch(recorder, progress)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_step_records.StepRecorder, "watch", watch_or_die)
+        patch.setattr(step_records.StepRecorder, "watch", watch_or_die)
         operators.killed_at("no such step", *arguments)
     operators.lab.sleep(90)
 

@@ -14,7 +14,7 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, Database, Versions
-from harness.cluster._port_owners import OwnerResource
+from harness.cluster._ports.owners import OwnerResource
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply

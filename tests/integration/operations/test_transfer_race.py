@@ -22,7 +22,7 @@ from harness.procedures import guarded
 from harness.procedures.safety_rules import OTHERS_HEALTHY, SafetyRule
 from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.leadership import request_transfer
-from harness.report._guarded_commands import add_checks
+from harness.report._exports.guarded_commands import add_checks
 from harness.report.plan_script import required_functions
 from harness.tape import Edit, Tape
 from harness.util.tagged_text import find_tag

@@ -12,7 +12,7 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import _port_access, discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations._port_checks import verify_ports
+from harness.operations._backups.port_checks import verify_ports
 from harness.procedures.steps import RemoveOutdatedPorts
 from harness.procedures.steps._ports import PortReport
 from harness.util.tagged_text import find_tag

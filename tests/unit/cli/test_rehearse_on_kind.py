@@ -20,7 +20,7 @@ from harness.executors.kind import _host
 from harness.procedures import steps
 from harness.rehearsal._comparison.agreement import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.verdict import Verdict
-from harness.report._comparison import DISAGREEMENT_FLAG
+from harness.report._rehearsal.comparison import DISAGREEMENT_FLAG
 from tests.support.cli import OLD_NODE, TEXT, error_of, ovnswap
 from tests.support.kind.machine import FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.kind.substitute import substitute_kind

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from harness.cluster._row_difference import TableDifference, compare_rows, read_rows
+from harness.cluster._backups.row_difference import TableDifference, compare_rows, read_rows
 from harness.cluster.backup_file import as_standalone
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")

@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import DATABASES, Database
-from harness.cluster._peer_contact import find_contact
 from harness.cluster.faults import Fault, FaultKind
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kube import ovsdb_commands
+from harness.executors.kube._peer_contact import find_contact
 from harness.executors.kube.executor import POLL_INTERVAL
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.invariants.procedure import WorstMargin

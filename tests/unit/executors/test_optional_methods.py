@@ -13,7 +13,7 @@ from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl, file_damage
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.procedures._node_stop import check_stop_once
+from harness.procedures._stop.live import check_stop_once
 from harness.runner.executor_wrapper import ExecutorWrapper
 
 PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, NorthdControl)

@@ -18,7 +18,7 @@ from harness.addons.lab.server.app import KUBECONFIG_NAME
 from harness.cluster.faults import FaultPlan
 from harness.cluster.spec import TODAY
 from harness.errors import ExitCode, StepFailed
-from harness.operations import _local_commands
+from harness.operations._custom import local_commands
 from harness.procedures import steps
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
@@ -77,7 +77,7 @@ def test_use_run_cluster_is_saved_only_if_set():
 
 
 def test_practice_lab_has_context_in_which_commands_are_not_executed():
-    assert KUBECONFIG_NAME == _local_commands._LAB_CONTEXT
+    assert KUBECONFIG_NAME == local_commands._LAB_CONTEXT
 
 
 def test_health_check_is_repeated_until_it_succeeds(cluster):

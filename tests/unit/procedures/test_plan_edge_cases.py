@@ -13,9 +13,9 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
+from harness.procedures._advice.remedy import CopyRecovery, FileComparison, Remedy
 from harness.procedures._recovery.questions import ask_for_authoritative_copy
 from harness.procedures._recovery.sources import report_unknown_terms
-from harness.procedures._remedy import CopyRecovery, FileComparison, Remedy
 from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus
-from harness.cluster._row_difference import RowDifference, TableDifference
+from harness.cluster._backups.row_difference import RowDifference, TableDifference
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
 from harness.procedures import guarded, steps

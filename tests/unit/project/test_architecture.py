@@ -330,7 +330,10 @@ ALLOWED = [
     ("fake_kube.pods", "from dataclasses import dataclass\nnow = clock.now()"),
     ("harness.executors.sim.executor", "from fake_raft import server\nfrom fake_kube import runtime"),
     ("harness.tape", "import random"),
-    ("harness.lab", "from harness.procedures import _resumable\nfrom harness.procedures._resumable import resumable"),
+    (
+        "harness.lab",
+        "from harness.procedures import _resumable\nfrom harness.procedures._custom.resumable import resumable",
+    ),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli.app", "print('hello')"),
 ]

@@ -17,7 +17,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.context import MEMBER, OUT, FaultContext
 from harness.rehearsal.search._tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report._exposure_text import exposure_data, exposure_facts
+from harness.report._rehearsal.exposure_text import exposure_data, exposure_facts
 from tests.support.cli import ovnswap
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness import executors
 from harness.cluster import Database, health
-from harness.cluster._symptom import QUOTED_ERROR, Symptom, with_symptom
+from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom, with_symptom
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec

@@ -18,8 +18,8 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report._rehearsal_grid import build_grid
-from harness.report._rehearsal_results import OUTCOME_NAMES, format_seconds
+from harness.report._rehearsal.grid import build_grid
+from harness.report._rehearsal.results import OUTCOME_NAMES, format_seconds
 from harness.report.page import render
 from harness.report.page._grid import Grid, GridCell
 from tests.support.cli import ovnswap

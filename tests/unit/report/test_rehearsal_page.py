@@ -10,7 +10,7 @@ from harness import __version__
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
-from harness.report._lab_origin import LabOrigin
+from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report.page import Page, render
 from tests.support.html_page import Reader
 from tests.support.messages import mentions

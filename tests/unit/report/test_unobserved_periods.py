@@ -12,7 +12,7 @@ from harness.cluster.client_history import Write
 from harness.procedures import guarded
 from harness.rehearsal._comparison.agreement import Aspect, find_disagreements
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report._comparison import _format_cells
+from harness.report._rehearsal.comparison import _format_cells
 from harness.report.run_outcome import RunOutcome, client_lines, outcome_data, outcome_lines
 from harness.runner.write_probe import ProbeHistory
 from tests.support.messages import numbers_in

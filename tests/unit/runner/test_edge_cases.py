@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster._row_difference import DatabaseRows
+from harness.cluster._backups.row_difference import DatabaseRows
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Inconclusive, Interrupted, Refused, StepFailed, StoppedSafe
 from harness.executor import Capability, Reply

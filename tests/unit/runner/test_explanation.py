@@ -13,7 +13,7 @@ import pytest
 
 from harness import Plan, executors, scenario
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster._pod_stops import StopReason, read_pod_stops
+from harness.cluster._runs.pod_stops import StopReason, read_pod_stops
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import Refused, StepFailed

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from harness import ClusterSpec, Fault, FaultKind, Plan, Tape, run, scenario
 from harness.cluster import ClusterView
-from harness.cluster._switch_restarts import RestartCounter, SwitchRestarts, watch_switches
+from harness.cluster._ovs_restart.counting import RestartCounter, SwitchRestarts, watch_switches
 from harness.cluster.kube_objects import parse_pod
 from harness.cluster.spec import TODAY
 from harness.executors.kube import list_cache

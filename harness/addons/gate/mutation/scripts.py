@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.addons.gate import script_campaign as as_is
-from harness.addons.gate._program_lab import infer_program_lab
+from harness.addons.gate._scripts.program_lab import infer_program_lab
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation._verdicts import GateVerdict, limit_settings
 from harness.addons.gate.mutation.runs import EQUIVALENT, MutantResult

@@ -11,7 +11,7 @@ from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster._unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
-from harness.report._brief import WIDTH, Remark, list_disruptions, list_omissions
+from harness.report._rehearsal.brief import WIDTH, Remark, list_disruptions, list_omissions
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean

@@ -9,9 +9,9 @@ from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
-from harness.addons.gate._approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate._baselines.approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate._cases.selection import ALL_CASES
 from harness.addons.gate._config import CONFIG_FILE
-from harness.addons.gate._selection import ALL_CASES
 from harness.addons.gate._untested_releases import describe_tested_releases, describe_versions, find_untested_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
@@ -32,15 +32,15 @@ from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster import Versions
-from harness.cluster._explanation import StepReference
-from harness.cluster._switch_restarts import find_worst_restarts
+from harness.cluster._ovs_restart.counting import find_worst_restarts
+from harness.cluster._runs.explanation import StepReference
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.single_run import Verdict
-from harness.report._brief import WIDTH, describe_cause, describe_command_steps, format_remarks
+from harness.report._rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun

@@ -36,10 +36,10 @@ from harness.addons.lab.shell.filesystem import (
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
 from harness.cluster import DATABASES, Database, _northd_lock, northd_probe
-from harness.cluster._copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
-from harness.cluster._router_ports import SELECT_ROUTER_PORTS
-from harness.cluster._row_difference import TRANSACTION_COMMENT
-from harness.cluster._switch_ports import SELECT_SWITCHES, SELECT_USED_SWITCHES
+from harness.cluster._backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
+from harness.cluster._backups.row_difference import TRANSACTION_COMMENT
+from harness.cluster._ports.router_ports import SELECT_ROUTER_PORTS
+from harness.cluster._ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
 

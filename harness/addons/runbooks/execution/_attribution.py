@@ -15,8 +15,8 @@ from itertools import product
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution._evidence import ScriptEvidence, describe_change
 from harness.cluster import CENTRAL, DATABASES, Database, health
-from harness.cluster._quorum import QuorumSample
-from harness.cluster._symptom import Symptom
+from harness.cluster._runs.quorum import QuorumSample
+from harness.cluster._runs.symptom import Symptom
 from harness.cluster.problem_tags import SetBy, ValueMismatch
 from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage

@@ -48,8 +48,8 @@ from harness.addons.runbooks.formats.source_file import decode_placeholders
 from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._pod_stops import PodStop
-from harness.cluster._symptom import Symptom, with_symptom
+from harness.cluster._runs.pod_stops import PodStop
+from harness.cluster._runs.symptom import Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.addons.cmdline import bash_grammar as grammar
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.errors import BadInput
-from harness.report._cluster_identity import remove_cluster_check
+from harness.report._exports.cluster_identity import remove_cluster_check
 from harness.util.bounded_read import MIB, read_bounded
 from harness.util.phrases import count_noun
 from harness.util.terminal_text import decode_text

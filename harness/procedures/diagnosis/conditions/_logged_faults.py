@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
-from harness.cluster._acceptance import RECENT_ERROR, Acceptance, is_specific
-from harness.cluster._certificates import CHAIN_COMMAND, DATE_COMMAND, MIN_VALID_SECONDS
-from harness.cluster._evidence import RECENT_SECONDS, ChainCheck, Evidence
-from harness.cluster._log_lines import CERTIFICATE_EXPIRED, Severity, Subject, without_header
+from harness.cluster._logs.acceptance import RECENT_ERROR, Acceptance, is_specific
+from harness.cluster._logs.certificates import CHAIN_COMMAND, DATE_COMMAND, MIN_VALID_SECONDS
+from harness.cluster._logs.evidence import RECENT_SECONDS, ChainCheck, Evidence
+from harness.cluster._logs.lines import CERTIFICATE_EXPIRED, Severity, Subject, without_header
 from harness.cluster.preflight import WARN, Check
 from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands as kubectl

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from harness.addons.gate._exemptions import PlanExemptions
-from harness.addons.gate._script_controls import ScriptExemptions
-from harness.addons.gate._script_summary import summarize_script_run
+from harness.addons.gate._scripts.controls import ScriptExemptions
+from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.result import is_failed_run
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script

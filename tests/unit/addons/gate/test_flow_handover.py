@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._approvals import APPROVALS_FILE
-from harness.cluster._switch_restarts import SwitchRestarts
+from harness.addons.gate._baselines.approvals import APPROVALS_FILE
+from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.case import PlannedFault, Position
 from harness.report._switch_text import describe_skipped_handovers

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from harness.addons.gate import script_campaign
-from harness.addons.gate._first_round import split_first_round
-from harness.addons.gate._script_exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.addons.gate._cases.first_round import split_first_round
+from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.report.github import format_job_summary

@@ -7,7 +7,7 @@ from itertools import combinations
 
 import pytest
 
-from harness.addons.gate._selection import CaseSelection, Shard
+from harness.addons.gate._cases.selection import CaseSelection, Shard
 from harness.addons.gate.report.page import gate_page
 from harness.addons.gate.report.text import format_gate_report
 from harness.addons.gate.result import GateMetrics, GateResult, StageResult

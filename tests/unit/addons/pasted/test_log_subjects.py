@@ -16,8 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness import ClusterSpec, create_cluster
-from harness.cluster._certificates import parse_bundle_digest, parse_chain_check
-from harness.cluster._log_lines import Severity, add_handshake_peers, parse_log_line
+from harness.cluster._logs.certificates import parse_bundle_digest, parse_chain_check
+from harness.cluster._logs.lines import Severity, add_handshake_peers, parse_log_line
 from harness.cluster.spec import TODAY
 from harness.errors import ExitCode
 from harness.procedures.diagnosis._log_context import _rate

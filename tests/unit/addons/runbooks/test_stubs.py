@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._approvals import _describe_version
+from harness.addons.gate._baselines.approvals import _describe_version
 from harness.addons.gate.subject import Subject
 from harness.addons.lab._stubs import Stub, use_stubs
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script

@@ -15,7 +15,7 @@ from harness.executor import LabExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
 from harness.rehearsal._export import ExportOperator
-from harness.report._cluster_identity import remove_cluster_check
+from harness.report._exports.cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, script_commands
 
 _INSTRUCTIONS = ("Wait until", "Look until", "Then run")

@@ -1,0 +1,1 @@
+"""The selection and the order of the cases that the gate runs."""

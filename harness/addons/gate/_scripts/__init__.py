@@ -1,0 +1,1 @@
+"""The gate's runs of scripts, runbooks and programs, which have commands instead of steps."""

@@ -1,0 +1,1 @@
+"""The rating of log lines, pod messages and certificates."""

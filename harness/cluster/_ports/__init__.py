@@ -1,0 +1,1 @@
+"""The ports in nb, and their comparison with the Kubernetes objects that own them."""

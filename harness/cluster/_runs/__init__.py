@@ -1,0 +1,1 @@
+"""The records of what happened during a run, which the higher layers share."""

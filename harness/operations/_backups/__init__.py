@@ -1,0 +1,1 @@
+"""The checks and records of backups and restores on a real cluster."""

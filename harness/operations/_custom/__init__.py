@@ -1,0 +1,1 @@
+"""Running a user's own steps and commands on a real cluster."""

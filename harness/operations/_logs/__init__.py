@@ -1,0 +1,1 @@
+"""Reading logs, pod messages and certificates from a real cluster."""

@@ -1,0 +1,131 @@
+"""Read the evidence of a live cluster that its view lacks: logs, pod messages, certificate dates and an empty nb."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod
+from harness.cluster._logs.acceptance import Acceptance
+from harness.cluster._logs.evidence import (
+    CERTIFICATE_FILES,
+    Evidence,
+    drop_repetitions,
+    is_before_failure,
+    is_old,
+    is_unrelated_to_start,
+    parse_certificate,
+)
+from harness.cluster._logs.lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
+from harness.cluster.start_failure import PodLog, find_start_failures
+from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.errors import OvnswapError
+from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput, read_pods
+from harness.operations._verify.served_cluster import describe_empty_nb
+from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
+
+if TYPE_CHECKING:
+    from harness.executors.kube.executor import KubernetesExecutor
+
+LOG_LINES = 40
+"""The number of lines to read from the log of a container that is not Ready."""
+
+
+def find_started_unready_pods(view: ClusterView) -> list[Pod]:
+    """Return the ovn-central pods that are not Ready although a container has started on a Ready node."""
+    ready_nodes = {node.name for node in view.nodes if node.ready}
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node in ready_nodes)
+    return [pod for pod in pods if pod.restarts or pod.init_container or pod.phase == "Running"]
+
+
+def add_evidence(
+    executor: KubernetesExecutor, view: ClusterView, *, has_started: bool = False, accepted: tuple[Acceptance, ...] = ()
+) -> ClusterView:
+    """Return ``view`` with the abnormal messages of its ovn-central pods, and the state of their certificates.
+
+    If ``has_started`` is set, errors count as warnings. The fault that stopped a run has usually left errors in the
+    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb.
+    ``accepted`` is stored in the view.
+    """
+    responding = {node for database in DATABASES for node, _ in view.statuses(database)}
+    running = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node in responding]
+    outputs = read_pods(executor, running, uses_tls=bool(is_tls_enabled(view)))
+    now = executor.start_time + view.at
+    evidence = list(_date_pod_messages(view))
+    for output in outputs:
+        evidence += _parse_server_logs(output, view.at, now)
+    logs = []
+    for pod in find_started_unready_pods(view):
+        if (text := _read_container_log(executor, pod)) is not None:
+            logs.append(PodLog(str(pod.node), find_start_failures(text)))
+            evidence += _parse_container_log(pod, text, view.at)
+    if has_started:
+        evidence = [_limit_to_warning(item) for item in evidence]
+    dates = (
+        parse_certificate(output.sections.get("date", ""), f"{CERTIFICATE_FILES[0]} on {output.pod.node}", now)
+        for output in outputs
+    )
+    return replace(
+        view,
+        accepted=accepted,
+        symptoms=view.symptoms if has_started else (*view.symptoms, *_query_ports(executor, view)),
+        logs=tuple(logs),
+        evidence=drop_repetitions(evidence),
+        certificates=tuple(filter(None, dates)),
+        chains=tuple(chain for output in outputs for chain in output.parse_chains()),
+    )
+
+
+def _query_ports(executor: KubernetesExecutor, view: ClusterView) -> Iterator[Symptom]:
+    try:
+        if missing := describe_empty_nb(view, executor):
+            yield Symptom(SymptomKind.EMPTY_NB, "the leader of nb", missing)
+    except OvnswapError as error:
+        yield Symptom(SymptomKind.UNREAD_PORTS, "the leader of nb", error.seen)
+
+
+def _limit_to_warning(item: Evidence) -> Evidence:
+    return item._replace(message=item.message._replace(severity=min(item.message.severity, Severity.WARNING)))
+
+
+def _date_pod_messages(view: ClusterView) -> Iterator[Evidence]:
+    for pod in view.pods_of(CENTRAL):
+        for message in pod.messages:
+            age = view.at - message.at if message.at is not None else None
+            if not (pod.ready and is_old(age)):
+                yield Evidence(message, pod.name, "pod status", age)
+
+
+def _parse_server_logs(output: PodOutput, at: float, now: float) -> Iterator[Evidence]:
+    """Yield the warnings and errors in a pod's server logs, except the old ones. ``now`` is ``at`` as a Unix time."""
+    pod = output.pod
+    if output.error:
+        yield Evidence(Message(shorten(output.error), Severity.WARNING, subject=Subject.OVNSWAP), pod.name, "exec")
+    ready_for = at - pod.ready_since if pod.ready_since is not None else None
+    unready_for = at - pod.unready_since if pod.unready_since is not None else None
+    for file in LOG_FILES:
+        for message in add_handshake_peers([*map(parse_log_line, output.sections.get(file, "").splitlines())]):
+            age = now - message.at if message.at is not None else None
+            if not (is_old(age, ready_for) if pod.ready else is_before_failure(age, unready_for)):
+                yield Evidence(message, pod.name, file, age)
+
+
+def _parse_container_log(pod: Pod, text: str, at: float) -> Iterator[Evidence]:
+    unready_for = at - pod.unready_since if pod.unready_since is not None else None
+    for message in map(parse_log_line, text.splitlines()):
+        if not is_unrelated_to_start(message, unready_for, pod.restarts, is_running=not pod.reason):
+            yield Evidence(message, pod.name, "container log")
+
+
+def _read_container_log(executor: KubernetesExecutor, pod: Pod) -> str | None:
+    """Return the end of the output of the pod's previous and current containers, or None if neither is readable."""
+    from harness.executors.kube import pod_log  # The Kubernetes client is optional.
+    from harness.executors.kube.pod_exec import ContainerRef
+
+    name = pod.init_container or executor.installation.container
+    container = ContainerRef(executor.installation.namespace, pod.name, name)
+    replies = [executor.previous_log(pod.name, LOG_LINES)] if pod.restarts and not pod.init_container else []
+    replies.append(pod_log.read_current(executor.api, container, LOG_LINES))
+    texts = [reply.text for reply in replies if reply.ok]
+    return "\n".join(texts) if texts else None

@@ -1,0 +1,1 @@
+"""The checks of ``ovnswap verify`` that go beyond the health of Raft."""

@@ -1,0 +1,1 @@
+"""The parts from which :mod:`harness.procedures.remedies` builds a suggested fix."""

@@ -1,0 +1,1 @@
+"""Support for a user's own procedure: its own steps, and resuming it."""

@@ -1,0 +1,1 @@
+"""The notes of a plan, which describe the work that it leaves to the operator."""

@@ -1,0 +1,1 @@
+"""The decision whether a node may be stopped or deleted (``ovnswap check stop``)."""

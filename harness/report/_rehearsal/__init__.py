@@ -1,0 +1,1 @@
+"""The sections of a rehearsal's reports."""
