@@ -60,7 +60,7 @@ def build_initial_model(view: ClusterView, after: tuple[str, ...]) -> InitialMod
     nb, sb = (_mark_stale_members(health.member_hosts(view, database)) for database in DATABASES)
     labeled = [node.address for node in view.labelled()]
     listed = [host for owner in owners for host in _read_node_ips(owner)]
-    hosts = tuple(dict.fromkeys([*listed, *after, *nb, *sb, *labeled, *(pod.address for pod in pods if pod.address)]))
+    hosts = tuple(dict.fromkeys([*listed, *after, *nb, *sb, *labeled, *filter(None, (pod.address for pod in pods))]))
 
     facts = _describe_templates(central, pods, hosts=hosts, after=after)
     variants = sorted({_Variant(), *(item.variant for item in facts)})
@@ -84,20 +84,28 @@ def build_initial_model(view: ClusterView, after: tuple[str, ...]) -> InitialMod
 
     node_ips = {template: _read_node_ips(owner) for owner, template in zip(owners, templates, strict=True)}
     first_nodes = {template: hosts.index(addresses[0]) for template, addresses in node_ips.items() if addresses}
-    restorable = set()
-    for template, item in zip(templates, facts, strict=True):
-        differs_only_in_node_ips = not item.variant.has_other_changes and item.variant.replica_set == 0
-        # The first node in NODE_IPS must be a member, because it would otherwise bootstrap a second cluster.
-        starts_with_member = template in first_nodes and contains(members_of_both(state), first_nodes[template])
-        if differs_only_in_node_ips and starts_with_member:
-            restorable.add(template)
+    facts_by_template = dict(zip(templates, facts, strict=True))
     return InitialModel(
         hosts=hosts,
         state=state,
         node_ips=node_ips,
         first_nodes=frozenset(first_nodes.items()),
-        restorable=frozenset(restorable),
+        restorable=_find_restorable(state, facts_by_template, first_nodes),
     )
+
+
+def _find_restorable(
+    state: ModelState, facts: dict[Template, _TemplateFacts], first_nodes: dict[Template, int]
+) -> frozenset[Template]:
+    """Return the templates that setting NODE_IPS can safely restore, so that their pods need no restart."""
+    restorable = set()
+    for template, first_node in first_nodes.items():
+        variant = facts[template].variant
+        differs_only_in_node_ips = not variant.has_other_changes and variant.replica_set == 0
+        # The first node in NODE_IPS must be a member, because it would otherwise bootstrap a second cluster.
+        if differs_only_in_node_ips and contains(members_of_both(state), first_node):
+            restorable.add(template)
+    return frozenset(restorable)
 
 
 def _describe_templates(
