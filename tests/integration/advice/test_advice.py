@@ -9,6 +9,7 @@ import tomllib
 
 import pytest
 
+from ci.searches.state import load_states
 from harness.cluster.faults import FaultKind
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
@@ -22,10 +23,11 @@ from tests.support.truth.environment import Stuck
 from tests.support.truth.faults import inject
 from tests.support.truth.quorum_watch import STABLE_SECONDS
 
+NEW_STATES = 2_000
 FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
-@pytest.mark.search("advice", sample=40, new=2_000, at_least={"fixed": 0.75})
+@pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.85})
 def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
     outcome = run_search_case(search, random_state)
     search.count(fixed=outcome.kind == "healthy" and outcome.rounds > 0, no_copy=outcome.kind == "no-copy")
@@ -237,3 +239,7 @@ def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
 def test_following_advice_fixes_affected_releases_and_unfinished_upgrades(state: str) -> None:
     outcome = run_state(1, state)
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
+
+
+def test_corpus_has_at_least_as_many_states_as_nightly_explores() -> None:
+    assert len(load_states(ROOT, "advice")) >= NEW_STATES
