@@ -320,17 +320,18 @@ class RemedyFinder:
         nodes = self._find_nodes(check)
         if check.hosts and nodes and not any(node.ready for node in nodes):
             return None  # No configuration change can start the pods of nodes that are down.
-        reconciliation = self._advise_reconciliation(check.hosts, begun=self._has_unfinished_run)
-        if reconciliation is None:
+        commands = node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
+        if not commands:
             return None
         if remedy := self._compare_files_before_unlabeling():
             return remedy
-        if reconciliation.asks_for_files or any("NODE_IPS" in line for line in reconciliation.commands):
-            # This plan reads the files itself.
+        if any("NODE_IPS" in line for line in commands):
+            # This plan checks the member before each restart, so it is safe even if the member has lost its files.
             for name in node_lists.members_at_risk_of_duplication(self._view):
                 if self.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
                     return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
-        if reconciliation.asks_for_files:
+        reconciliation = self._advise_reconciliation(check.hosts, begun=self._has_unfinished_run)
+        if reconciliation is None or reconciliation.asks_for_files:
             return reconciliation
         advice = f"{reconciliation.text}{self._suggest_completion(check)}{self._warn_about_former_member()}"
         members = health.all_member_hosts(self._view).intersection(check.hosts)

@@ -332,7 +332,7 @@ ALLOWED = [
     ("harness.tape", "import random"),
     (
         "harness.lab",
-        "from harness.procedures import _resumable\nfrom harness.procedures._custom.resumable import resumable",
+        "from harness.procedures import _custom\nfrom harness.procedures._custom.resumable import resumable",
     ),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli.app", "print('hello')"),
