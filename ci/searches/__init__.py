@@ -9,5 +9,8 @@ A search is a test that has the marker ``search`` and uses the fixture of that n
         search.expect(result.has_finished, "stuck")    # This fails a stored state, and is only listed for a new one.
         search.count(allowed=result.is_allowed)
 
+``sample`` is the number of stored states that ``make test-all`` runs, and ``new`` is the number that the nightly
+explores. ``at_least`` has the minimum share of each label, among the stored and among the new states of a run.
+
 ``tests/README.md`` explains how to replay and store states.
 """

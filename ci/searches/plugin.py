@@ -47,10 +47,15 @@ class Parameter:
 
 
 def list_stored_cases(search: Search, config: pytest.Config) -> dict[str, Parameter]:
-    states = load_states(config.rootpath, search.name)
+    try:
+        states = load_states(config.rootpath, search.name)
+    except StateDoesNotLoad as error:
+        raise pytest.fail.Exception(f"{error} -> restore that line from Git", pytrace=False) from None
     if len(states) < search.sample and not config.getoption("store_states"):
         path = f"{DIRECTORY}/{search.name}.jsonl"
-        pytest.fail(f"{path} has fewer than {search.sample} states -> add some with --store-states", pytrace=False)
+        pytest.fail(
+            f"{path} has fewer than {search.sample} states -> add some with --ovn-seed N --store-states", pytrace=False
+        )
     # A case that is named on the command line must exist, even if it is outside the sample.
     is_any_named = any("[stored-" in argument for argument in config.args)
     runs_all = os.environ.get(sampling.VARIABLE) == sampling.EVERY or config.getoption("tier") == "nightly"
@@ -118,7 +123,11 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         yield
         item.stash[CASE].check_regression()
     except StateDoesNotLoad as error:
-        message = f"the stored state no longer loads ({error}) -> keep the generator compatible, or convert {DIRECTORY}"
+        path = f"{DIRECTORY}/{item.callspec.params['search'].search.name}.jsonl"
+        message = (
+            f"{item.callspec.id} no longer loads ({error}) -> if that line of {path} was edited, restore it; "
+            "otherwise keep the generator compatible, or convert the file"
+        )
         raise pytest.fail.Exception(message, pytrace=False) from None
     return None
 
@@ -164,11 +173,18 @@ class Collector:
         if self._config.getoption("store_states"):
             self._store_passed_states()
 
+    def _find_passed_new_cases(self) -> list[CaseResult]:
+        return [result for result in self._results if not result.is_stored and not result.has_failed]
+
     def _store_passed_states(self) -> None:
-        passed = [result for result in self._results if not result.is_stored and not result.has_failed]
+        passed = self._find_passed_new_cases()
         for name in sorted({result.search for result in passed}):
             append_states(self._config.rootpath, name, [result.state for result in passed if result.search == name])
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         for line in summary.describe(summary.add_up(self._results)):
             terminalreporter.write_line(line)
+        if self._config.getoption("store_states"):
+            terminalreporter.write_line(
+                f"{len(self._find_passed_new_cases())} new states passed, and are in {DIRECTORY}"
+            )

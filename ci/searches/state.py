@@ -18,7 +18,18 @@ State = dict[str, Any]
 
 def load_states(root: Path, search: str) -> list[State]:
     path = root / DIRECTORY / f"{search}.jsonl"
-    return [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()] if path.exists() else []
+    if not path.exists():
+        return []
+    states = []
+    for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1):
+        try:
+            state = json.loads(line)
+        except json.JSONDecodeError:
+            state = None
+        if not isinstance(state, dict) or "seed" not in state:
+            raise StateDoesNotLoad(f"line {number} of {DIRECTORY}/{path.name} is not a JSON object with a seed")
+        states.append(state)
+    return states
 
 
 def append_states(root: Path, search: str, states: Iterable[State]) -> None:

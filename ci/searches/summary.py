@@ -93,7 +93,8 @@ def describe(totals: Sequence[Total]) -> list[str]:
     lines = [f"searches: {stored} stored states, {new} new states"]
     for total in totals:
         title = f"{total.search}, {'stored' if total.is_stored else 'new'} states"
-        lines += [f"failed: {title}: the search is vacuous ({bound})" for bound in total.unmet_bounds]
+        for bound in total.unmet_bounds:
+            lines.append(f"failed: {title}: the search is vacuous ({bound}) -> fix its generator, or run more states")
         red = [failure for failure in total.failures if failure["is_red"]]
         others = [failure for failure in total.failures if not failure["is_red"]]
         if red:

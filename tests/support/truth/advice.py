@@ -171,6 +171,8 @@ def inject_fault(
     fault, _, stored = fault.partition("=")
     name, _, at = fault.partition(":")
     lab, choices = environment.lab, FaultChoices(rng, stored)
+    if name not in ALL_FAULTS:
+        raise ValueError(f"unknown fault {name} in the state -> use one of: {', '.join(ALL_FAULTS)}")
     lab.view()  # An operator would check the cluster before changing it.
     try:
         description = ALL_FAULTS[name](environment, names[int(at or 1) - 1], choices)
@@ -222,7 +224,7 @@ def main() -> int:
     print(f"successful runs by number of rounds: {dict(sorted(Counter(run.rounds for run in successes).items()))}")
     print(f"requests to the operator: {dict(Counter(request for run in outcomes for request in run.requests))}")
     first = next((f"{run.number} [{run.state}] {run.kind}" for run in outcomes if run not in successes), "none")
-    print(f"{len(successes)} of {len(outcomes)} clusters became healthy; first failure: {first}")
+    print(f"{len(successes)} of {len(outcomes)} clusters became healthy without damage; first failure: {first}")
     return int(any(run.find_inexcusable() or run.list_signatures() for run in outcomes))
 
 

@@ -127,6 +127,14 @@ def test_stored_state_fails_if_test_ignores_part_of_it(suite):
     run(suite).assert_outcomes(failed=2)
 
 
+@pytest.mark.parametrize("line", ["", "{", "[]", "{}"])
+def test_damaged_line_is_reported_with_its_number(suite, line):
+    (suite.path / "tests/data/states/colors.jsonl").write_text("\n".join([*read_states(suite), line, ""]))
+    result = run(suite)
+    result.assert_outcomes(errors=1)
+    assert "line 7 of tests/data/states/colors.jsonl" in result.stdout.str()
+
+
 def test_search_without_stored_states_fails(suite):
     (suite.path / "tests/data/states/colors.jsonl").unlink()
     run(suite).assert_outcomes(errors=1)
