@@ -6,14 +6,15 @@
 from __future__ import annotations
 
 import os
-import select
 import shutil
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.support.paths import ROOT
@@ -220,12 +221,14 @@ def test_signal_interrupts_lab_creation_and_cleans_up(checkout: Checkout, sent: 
     checkout.stub_lab("touch begun; sleep 600 & echo $! >pid; mv pid child; wait")
     with checkout.start() as process:
         checkout.wait_for("child")
-        child = os.pidfd_open(int((checkout.at / "child").read_text(encoding="utf-8")))
+        child = psutil.Process(int((checkout.at / "child").read_text(encoding="utf-8")))
         os.killpg(process.pid, sent)
         process.communicate(timeout=60)
-    exited, _, _ = select.select([child], [], [], 60)  # A process closes its pipes before it has finished exiting.
-    os.close(child)
-    assert exited
+    deadline = time.monotonic() + 60  # A process closes its pipes before it has finished exiting.
+    with suppress(psutil.NoSuchProcess):
+        while child.status() != psutil.STATUS_ZOMBIE:
+            assert time.monotonic() < deadline, "the child is still running"
+            os.sched_yield()
     assert process.returncode == 130
     assert checkout.log == ["lab down", "lab up", "lab down"]
 

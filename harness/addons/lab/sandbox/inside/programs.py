@@ -107,8 +107,11 @@ def limited_kubectl() -> None:
         args.insert(end, f"--timeout={LONG_TIMEOUT}")
     if not any(limits):
         os.execv(program, [program, *args])
-    running = subprocess.Popen([program, *args])
-    timer, ended = alarm("limit", limits[-1]), os.pidfd_open(running.pid)
+    # The pipe closes when kubectl exits. Some builds of Python, such as conda-forge's, have no os.pidfd_open.
+    ended, held_by_kubectl = os.pipe()
+    running = subprocess.Popen([program, *args], pass_fds=[held_by_kubectl])
+    os.close(held_by_kubectl)
+    timer = alarm("limit", limits[-1])
     ready, _, _ = select.select([timer.fileno(), ended], [], [])
     if ended not in ready:
         running.terminate()
