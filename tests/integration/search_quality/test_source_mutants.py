@@ -198,7 +198,7 @@ MUTANTS = {
         f"{EDGE_CASES}::test_renaming_database_files_is_unnecessary_for_healthy_server",
     ),
     "volume without hostPath not handled": SourceMutant(
-        "harness.executors.kube.node_directory:NodeDirectories._find_mount",
+        "harness.executors.kube._host_mounts:list_host_mounts",
         '"hostPath") or {}',
         '"hostPath")',
         f"{KUBE_CHANGES}::test_file_listing_works_in_pod_with_volumes_other_than_host_path",

@@ -38,7 +38,7 @@ ARGUMENTS = {
     "apart": st.just(()) | st.tuples(ADDRESSES, ADDRESSES),
     **dict.fromkeys(("gone", "founded", "deferred"), tuples_of(NODES)),
     **dict.fromkeys(("file", "digest", "name"), TEXTS),
-    **dict.fromkeys(("until_success", "cleanup", "is_down"), st.booleans()),
+    **dict.fromkeys(("until_success", "cleanup", "is_down", "use_run_cluster"), st.booleans()),
     "arguments": st.tuples(TEXTS, TEXTS),
     "timeout": st.integers(1, 200),
     **dict.fromkeys(("number", "total", "at_once"), st.integers(1, 7)),

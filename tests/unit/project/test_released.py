@@ -146,8 +146,14 @@ SCENARIOS = [
     # These two test the project itself, with internal modules.
     if path.startswith("scenarios/test_") and not path.endswith(("/test_corpus.py", "/test_installer_rerun.py"))
 ]
-CORRECTED_SCENARIO = "scenarios/test_remove.py::test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes"
-"""Released versions of this scenario expect a refusal that was caused by unlabeling the old node too early."""
+CORRECTED_SCENARIOS = (
+    # This one expects a refusal that was caused by unlabeling the old node too early.
+    "scenarios/test_remove.py::test_guarded_remove_keeps_quorum_if_old_pod_crashes_as_rollout_resumes",
+    # These two names are one scenario. It expects an update of ovs-ovn-dpdk, which restarted its switches for nothing.
+    "scenarios/test_hazards.py::test_guarded_with_deletion_cost_and_affinity",
+    "scenarios/test_hazards.py::test_guarded_change_keeps_quorum_with_deletion_cost_and_affinity",
+)
+"""The released scenarios that assert a wrong result, which a later release has corrected."""
 
 
 @pytest.mark.sampled("released scenarios", 8)
@@ -161,7 +167,7 @@ def test_released_scenario_passes(commit: str, path: str, tmp_path: Path) -> Non
     (tmp_path / "tests" / "tiers.toml").touch()  # Since ea76eb52, conftest.py loads a plugin that reads this file.
     (tmp_path / "less_gc.py").write_text("import gc\ngc.set_threshold(100_000)\n")  # as in our own conftest.py
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
-    command += ["-p", "less_gc", "--deselect", CORRECTED_SCENARIO]
+    command += ["-p", "less_gc", *(f"--deselect={scenario}" for scenario in CORRECTED_SCENARIOS)]
     env = {name: value for name, value in os.environ.items() if name != "OVN_SAMPLE"} | {"PYTHONPATH": str(ROOT)}
     ran = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     assert ran.returncode == 0, ran.stdout[-5000:]
