@@ -14,6 +14,7 @@ from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import steps
 from harness.procedures._recovery.resume_restore import plan_remaining_restore
 from harness.procedures.recover import recover
+from harness.procedures.recover_leftovers import plan_leftover_cleanup
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.backups import insert, write_backup
 from tests.support.views import CLUSTER_IDS, A, B, C, healthy
@@ -198,3 +199,28 @@ def test_copy_of_old_cluster_is_protected_unless_recovery_included_its_rows(pres
     preserved = replace(build_copy(A, name=PRESERVED), index=preserved_index, commit=preserved_index)
     copies = [build_copy(A, cluster=CLUSTER_IDS[NB]), preserved, build_copy(C)]
     assert (build_copy(C) in copies_ahead(healthy(2, 1).view(), NB, copies)) == is_protected
+
+
+def build_leftover_files(**changes):
+    """Return the files of the only member A, and the outdated files of the former member B with ``changes`` to sb."""
+    nb, sb = (build_copy(B, db, cluster=CLUSTER_IDS[db], members=(A, B)) for db in DATABASES)
+    names = (NB.file, SB.file)
+    return {A: NodeFiles(A, names), B: NodeFiles(B, names, (nb, replace(sb, **changes)))}
+
+
+def test_leftover_cleanup_keeps_all_files_of_node_if_one_is_unread():
+    view, files = healthy(1, 1).view(), build_leftover_files()
+    plan = plan_leftover_cleanup(view, (B,), A, files, "recover")
+    assert plan.steps == tuple(steps.SetAside(db, B, SERVERS[B][1], view.directory) for db in DATABASES)
+    problem = FileProblem(SB.file, FileState.UNREAD, "out of memory")
+    files[B] = replace(files[B], copies=files[B].copies[:1], problems=(problem,))
+    assert plan_leftover_cleanup(view, (B,), A, files, "recover") is None
+
+
+def test_leftover_cleanup_keeps_all_files_of_node_if_one_is_ahead():
+    view = healthy(1, 1).view()
+    last = view.leader(SB)[1].log_end - 1
+    equal, ahead = (build_leftover_files(index=index, commit=index) for index in (last, last + 1))
+    plan = plan_leftover_cleanup(view, (B,), A, equal, "recover")
+    assert plan.steps == tuple(steps.SetAside(db, B, SERVERS[B][1], view.directory) for db in DATABASES)
+    assert plan_leftover_cleanup(view, (B,), A, ahead, "recover") is None
