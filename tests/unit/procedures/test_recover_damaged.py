@@ -17,9 +17,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures import steps
 from harness.procedures.recover import recover
+from harness.procedures.recover_damaged import discount_damaged_copies, find_unsearched_nodes
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import Runner
-from tests.support.views import healthy
+from tests.support.views import A, B, C, healthy
 
 NB = Database.NB
 
@@ -59,3 +60,34 @@ def test_salvage_command_copies_exactly_records_before_damage(tmp_path: Path) ->
     todo = caught.value.todo
     subprocess.run(["sh", "-c", todo[todo.index("cd /") : todo.index("; (2)")]], check=True)
     assert (tmp_path / f"{NB.file}.aside-intact").read_bytes() == intact
+
+
+def build_files(view, damaged):
+    """Return equally recent nb files for all nodes. The files on the ``damaged`` nodes are reported as damaged."""
+    members = tuple((str(number) * 4, node.address) for number, node in enumerate(view.nodes))
+    problem = FileProblem(NB.file, FileState.DAMAGED, "End of file")
+    files = {}
+    for node, (server_id, _) in zip(view.nodes, members, strict=True):
+        copy = DatabaseCopy(NB, NB.file, "c1d2", server_id, 3, 9, 9, members)
+        files[node.name] = NodeFiles(node.name, (NB.file,), (copy,), (problem,) if node.name in damaged else ())
+    return files
+
+
+@pytest.mark.parametrize(("damaged", "remaining"), [((C,), [A, B, C]), ((B, C), [A])], ids=["quorum", "no quorum"])
+def test_damaged_copies_are_discounted_only_if_intact_copies_lack_quorum(damaged, remaining) -> None:
+    view = replace(healthy(3).view(), reports=())
+    files = discount_damaged_copies(view, build_files(view, damaged), "")
+    assert [name for name, node_files in files.items() if node_files.copies] == remaining
+
+
+@pytest.mark.parametrize("changed", [1, 3])
+def test_unknown_addresses_may_have_sb_copy_unless_all_addresses_changed(changed: int) -> None:
+    cluster = healthy(3)
+    old_addresses = [node.address for node in cluster.nodes]
+    for number, name in enumerate((A, B, C)[:changed], 1):
+        cluster.put_node(name, address=f"192.0.2.{number}")
+    view = replace(cluster.view(), reports=())
+    files, unknown = build_files(view, ()), old_addresses[:1] if changed == 1 else []
+    assert find_unsearched_nodes(view, files, ()) == unknown
+    del files[B]
+    assert find_unsearched_nodes(view, files, ()) == [*unknown, B]
