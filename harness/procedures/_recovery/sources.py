@@ -7,25 +7,23 @@ from harness.errors import BadInput
 from harness.procedures._recovery.facts import RecoveryFacts, format_request, is_uninspected
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.questions import copy_choice_error
-from harness.procedures.diagnosis.base import Files
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import format_container_command, recommend_apply
+from harness.procedures.recover_errors import explain_uninspected_files, format_container_command, recommend_apply
 
 
 def choose_sources(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> tuple[Node, Node | None]:
     """Return the source node, and the node to rebuild sb from if the source node provides only nb."""
-    separate = _choose_separate_sources(facts.view, losses, facts.choice.node, facts.files)
+    separate = _choose_separate_sources(facts, losses)
     return separate or (choose_source_node(facts, losses), None)
 
 
-def _choose_separate_sources(
-    view: ClusterView, losses: list[DatabaseLoss], copy: str, files: Files
-) -> tuple[Node, Node] | None:
+def _choose_separate_sources(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> tuple[Node, Node] | None:
     """Return the source nodes of nb and sb if both must be rebuilt and the preferred node has only one of them.
 
-    The preferred node is the one that ``copy`` names, or else a node with the most recent copy of nb. Return None if
+    The preferred node is the one that ``--copy`` names, or else a node with the most recent copy of nb. Return None if
     one node is enough, or if the most recent copy cannot be determined.
     """
+    view, copy = facts.view, facts.choice.node
     if len(losses) < len(DATABASES) or not all(loss.is_lost or len(loss.best.members) == 1 for loss in losses):
         return None
     nb, sb = ([c.node for c in loss.copies if all(map(c.covers, loss.copies))] for loss in losses)
@@ -38,8 +36,9 @@ def _choose_separate_sources(
         return None
     if not (nb and sb) or (copy not in holds_sb - holds_nb and holds_sb.intersection(nb)):
         return None
-    if is_uninspected(files, nb[0]) or is_uninspected(files, sb[0]):
-        return None  # The node may have the other database too.
+    if uninspected := [node for node in (nb[0], sb[0]) if is_uninspected(facts.files, node)]:
+        # The node may have the other database too, so no choice of a copy could be accepted yet.
+        raise explain_uninspected_files(view, (), uninspected, format_request(facts.gone))
     return lookup.find_node(view, nb[0]), lookup.find_node(view, sb[0])
 
 
