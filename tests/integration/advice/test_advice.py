@@ -15,7 +15,7 @@ from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
 from tests.support.paths import ROOT
 from tests.support.truth.advice import ALL_FAULTS, random_state, run_state
-from tests.support.truth.advice_damage import excuse_damage
+from tests.support.truth.advice_damage import exempt_damage
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.advice_search import run_search_case
 from tests.support.truth.console import run_command
@@ -115,7 +115,7 @@ def test_rows_count_as_lost_even_if_no_leader_remains(monkeypatch: pytest.Monkey
     assert set(outcome.lost_rows) <= set(outcome.find_inexcusable())
 
 
-def test_control_run_excuses_rows_that_are_lost_without_operator(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_control_run_exempts_rows_that_are_lost_without_operator(monkeypatch: pytest.MonkeyPatch) -> None:
     def wipe_later(environment, _node, _rng) -> str:
         due = environment.lab.now() + 40.0
         pending = [wipe_members]
@@ -130,16 +130,16 @@ def test_control_run_excuses_rows_that_are_lost_without_operator(monkeypatch: py
 
 
 @pytest.mark.parametrize(
-    ("lost_in_control", "is_excused"), [("a b c", True), ("a b", True), ("a", False), ("c d", False)]
+    ("lost_in_control", "is_exempt"), [("a b c", True), ("a b", True), ("a", False), ("c d", False)]
 )
-def test_control_run_excuses_only_same_rows(lost_in_control: str, is_excused: bool) -> None:
+def test_control_run_exempts_only_same_rows(lost_in_control: str, is_exempt: bool) -> None:
     def lose(rows: str) -> RunOutcome:
         damage = f"nb: {len(rows.split())} rows are lost"
         return RunOutcome(1, "", damage=[damage], lost_rows={damage: frozenset(("nb", row) for row in rows.split())})
 
     outcome = lose("a b")
-    excuse_damage(outcome, control=lose(lost_in_control))
-    assert (not outcome.damage) is is_excused
+    exempt_damage(outcome, control=lose(lost_in_control))
+    assert (not outcome.damage) is is_exempt
 
 
 @pytest.mark.parametrize("state", ["three+1 off:1", "3+1 unknown:1", "3+1 off:1=7"])

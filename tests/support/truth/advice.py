@@ -20,7 +20,7 @@ as ``FAULT:NODE=CHOICES``, with its random choices and the seconds until the nex
     crash             An unexpected exception was raised.
 
 Lost rows, a removed healthy member and a loss of quorum are damage. A loss of quorum does not count if ovnswap
-announced it for the action that was running. Damage is excused only if it also occurs in a control run, in which the
+announced it for the action that was running. Damage is exempt only if it also occurs in a control run, in which the
 operator does nothing.
 The exit code is 1 if there is damage, or an outcome other than healthy and no-copy.
 """
@@ -43,7 +43,7 @@ from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
-from tests.support.truth.advice_damage import DamageCheck, excuse_damage, rows_on_disk
+from tests.support.truth.advice_damage import DamageCheck, exempt_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Stuck
 from tests.support.truth.fault_choices import FaultChoices
@@ -108,7 +108,7 @@ def run_state(
         outcome = _run_state(number, state, rng, create_environment, operate=follow_advice)
         if outcome.damage:
             control = _run_state(number, outcome.state, rng, create_environment, operate=do_nothing)
-            excuse_damage(outcome, control)
+            exempt_damage(outcome, control)
         return outcome
 
 

@@ -74,7 +74,7 @@ class DamageCheck:
         return sorted(name for name in removed - self._environment.removable_members if view.node(name) is not None)
 
 
-def excuse_damage(outcome: RunOutcome, control: RunOutcome) -> None:
+def exempt_damage(outcome: RunOutcome, control: RunOutcome) -> None:
     """Move the damage that also occurred in ``control`` from ``outcome.damage`` to ``outcome.control_damage``."""
     lost_in_control = frozenset().union(*control.lost_rows.values())
 

@@ -77,7 +77,7 @@ def _is_scheduling_ambiguous(before: ModelState, after: ModelState) -> bool:
 
 
 def _are_other_members_live(change: MembershipChange, state: ModelState, node: int) -> bool:
-    """Return whether all members except ``node`` run. Only then may a command take a member out of service."""
+    """Return whether all members except ``node`` run. Only then may a command stop or remove a member."""
     return is_subset(without(members_of_either(state), only(node)), change.find_live(state))
 
 
