@@ -79,6 +79,8 @@ def test_real_logs_of_replacement_block_nothing_but_added_error_does(tmp_path: P
         checked = ovnswap("check", *change)
         assert checked.stdout.startswith("GO: "), checked.output
         logs = {path: path.read_text() for path in lab.cluster.where().glob("n*/log/ov*.log")}
+        # The lab creates this file on every node, but does not run ovn-controller.
+        logs = {path: text for path, text in logs.items() if path.name != "ovn-controller.log"}
 
         host = lab.cluster.machines.find_by_name(first)
         now = datetime.fromtimestamp(lab.server.clock.now(), UTC)
