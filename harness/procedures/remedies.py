@@ -538,6 +538,9 @@ class RemedyFinder:
         if node.address not in health.all_member_hosts(self._view):
             for stall, reconcile in _OPTION_VARIANTS:
                 yield PlanRequest(ProcedureName.GUARDED, join_verb, node.name, accept_stall=stall, mend=reconcile)
+        elif node_lists.is_blocked_by_pause(self._view, node):
+            # Unlike a plain resume, this plan checks the member before each restart.
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, node.name)
 
     def _list_removal_candidates(self, name: str) -> Iterator[PlanRequest]:
         """Yield the requests that replace or remove the member ``name``, whose node is down or deleted."""

@@ -32,12 +32,20 @@ def passes_forecast(view: ClusterView, steps: Sequence[Step], lost: frozenset[st
 
 def pending_rollout_needs(view: ClusterView, hosts: frozenset[str]) -> bool:
     """Check whether a rollout that waits for the pods on ``hosts`` would cost quorum if their files were lost."""
+    return _depends_on_files(view, [ResumeRollout(CENTRAL)], hosts)
+
+
+def must_pause_before(view: ClusterView, step: Step) -> bool:
+    """Check whether the rollout that ``step`` starts would cost quorum if a returning member had lost its files."""
+    return _depends_on_files(view, [step], frozenset(_find_excluded_members(view)))
+
+
+def _depends_on_files(view: ClusterView, steps: Sequence[Step], hosts: frozenset[str]) -> bool:
     central = view.workload(CENTRAL)
     if central is None or central.paused:
         return False
-    continuation = [ResumeRollout(CENTRAL)]
-    unavoidable = _find_stalled_databases(view, continuation, lost=frozenset())
-    stalled = _find_stalled_databases(view, continuation, lost=hosts)
+    unavoidable = _find_stalled_databases(view, steps, lost=frozenset())
+    stalled = _find_stalled_databases(view, steps, lost=hosts)
     return not _are_all_small(view, [database for database in stalled if database not in unavoidable])
 
 
@@ -57,6 +65,12 @@ def describe_stall(view: ClusterView, steps: Sequence[Step], lost: frozenset[str
         nodes = " or ".join(map(view.name_at, sorted(unread)))
         return f" (the restarts cost the quorum of {join_names(map(str, at_risk))} if {nodes} has lost its files)"
     return ""
+
+
+def describe_pod_restart(view: ClusterView, node: str, host: str) -> str:
+    """Return the warning to append to the advice to restart one pod, or "". That starts no other member."""
+    down = frozenset(member for member in health.all_member_hosts(view) if health.is_down(view, member))
+    return describe_stall(view, [DeletePod(node, host)], lost=down)
 
 
 def _count_running(view: ClusterView, database: Database) -> Standing:

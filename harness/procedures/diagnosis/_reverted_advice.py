@@ -60,6 +60,8 @@ def _add_commands(view: ClusterView, cause: Check, change: RevertedChange, rejoi
         option = " --accept-stall" if len(change.expected) + len(rejoined) - number < 3 else ""
         commands.append(f"ovnswap plan remove {word(view.name_at(host))}{option}")
     todo = f"{cause.todo}, and keep it from running for now. Then run these commands, and check the status again"
+    # Unread files only cause a warning. A request for them would lead to a cluster file, which has no run records, so
+    # its advice would make the removed node a member again.
     return replace(cause, todo=todo + describe_stall(view, steps), commands=tuple(commands))
 
 

@@ -211,6 +211,14 @@ def find_stalled_pods(view: ClusterView) -> list[Pod]:
     return stuck if _can_raise_max_unavailable(view, central.updated, others) else []
 
 
+def is_blocked_by_pause(view: ClusterView, node: Node) -> bool:
+    """Check whether a paused rollout keeps a pod on ``node`` that cannot start with its outdated NODE_IPS."""
+    central, pod = view.workload(CENTRAL), view.central_pod(node.name)
+    if central is None or not central.paused or pod is None or node.address not in view.node_ips:
+        return False
+    return node.address not in (split_list(pod.env.get("NODE_IPS", "")) or view.node_ips)
+
+
 def _can_raise_max_unavailable(view: ClusterView, updated: int, pods: list[Pod]) -> bool:
     """Check whether the rollout of ``pods``, of which ``updated`` use the current template, would keep quorum."""
     outdated = [pod for pod in pods if split_list(pod.env.get("NODE_IPS", "")) != view.node_ips]

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from harness.procedures import remedies
 from harness.procedures._advice import returning_members
+from harness.procedures.diagnosis.conditions import _wrong_values
+from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
-from tests.support.truth.advice_follower import RunOutcome
+from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 
 # Three of five members run with an outdated template, and the first node has no pod.
 WITHOUT_POD = "5+1@v1.13.15 node-ips:2=0.42,90 {fault} half-page:2=replace,9,90"
 WIPED, INTACT = "no-majority:2=0.57,5", "wiped:2=5"
 POWERED_OFF = "3+1@v1.14.25 off:2=90 node-ips:3=0.71,90"
+# The rollout has replaced one of the two running pods, so every value of NODE_IPS restarts a member.
+INVALID_NODE_IPS = "3+1@v1.14.25 node-ips:2=0.3,300{disk} wrong-node-ips:1=#0,172.18.0.5,#1,300"
 SEED = 551093700518
 
 
@@ -20,8 +26,8 @@ def has_event(outcome: RunOutcome, text: str) -> bool:
     return any(text in event for event in outcome.events)
 
 
-def run_successfully(state: str, *, is_pasted: bool = False) -> RunOutcome:
-    outcome = run_state(SEED, state, use_pasted_input=is_pasted)
+def run_successfully(state: str, *, is_pasted: bool = False, seed: int = SEED) -> RunOutcome:
+    outcome = run_state(seed, state, use_pasted_input=is_pasted)
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
     return outcome
 
@@ -30,6 +36,24 @@ def run_successfully(state: str, *, is_pasted: bool = False) -> RunOutcome:
 def test_advice_reads_files_and_keeps_quorum_if_member_without_pod_has_lost_them(is_pasted: bool) -> None:
     outcome = run_successfully(WITHOUT_POD.format(fault=WIPED), is_pasted=is_pasted)
     assert has_event(outcome, "collect --node-files")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", [WIPED, INTACT], ids=["wiped", "intact"])
+def test_request_for_files_works_with_output_of_collection_script(
+    fault: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files = []
+
+    def run_script(operator: AdviceFollower) -> str:
+        (directory := tmp_path / str(len(files))).mkdir()
+        files.append(create_fake_kubectl(operator.environment.lab, directory).collect().stdout)
+        return files[-1]
+
+    monkeypatch.setattr(AdviceFollower, "collect", run_script)
+    outcome = run_successfully(WITHOUT_POD.format(fault=fault))
+    assert files
+    assert not has_event(outcome, "ovnswap asks for the output of")
 
 
 def test_trusting_unread_files_costs_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,3 +89,21 @@ def test_start_without_pause_costs_quorum_if_disk_is_wiped(monkeypatch: pytest.M
 )
 def test_rollout_is_not_paused_needlessly(state: str) -> None:
     assert not has_event(run_successfully(state), "$ kubectl rollout pause")
+
+
+@pytest.mark.parametrize("is_pasted", [False, True], ids=["live", "pasted"])
+@pytest.mark.parametrize("disk", ["", " wiped:2=5"], ids=["intact", "wiped"])
+def test_advice_pauses_rollout_before_invalid_node_ips_is_corrected(disk: str, is_pasted: bool) -> None:
+    outcome = run_successfully(INVALID_NODE_IPS.format(disk=disk), is_pasted=is_pasted, seed=1)
+    assert has_event(outcome, "$ kubectl rollout pause")
+
+
+def test_correcting_node_ips_without_pause_costs_quorum_if_disk_is_wiped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_wrong_values, "must_pause_before", lambda *_: False)
+    assert run_state(1, INVALID_NODE_IPS.format(disk=" wiped:2=5")).damage
+
+
+def test_rollout_is_not_paused_if_correct_node_ips_restarts_no_running_member() -> None:
+    outcome = run_successfully("3+1@v1.14.25 wrong-node-ips:1=#0,172.18.0.5,#0,300")
+    assert has_event(outcome, "$ kubectl set env")
+    assert not has_event(outcome, "$ kubectl rollout pause")

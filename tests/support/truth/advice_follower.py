@@ -243,15 +243,15 @@ class AdviceFollower:
         command = shlex.join(["sh", "-c", node_script(), "sh", match[2]])
         return "".join(run_on_node(lab, node, command).out for node in match[1].split())
 
-    def compare_files(self, commands: list[str], depth: int, *, is_comparison: bool) -> bool:
-        """Add a node's files to pasted output. Follow the finding about those files, or else the first finding.
+    def collect(self) -> str:
+        """Return pasted output in place of a cluster file, because the simulated shell cannot run ``collect.sh``."""
+        return self.environment.capture_output() + self.environment.capture_directories()
 
-        The simulated shell cannot run ``ovnswap collect``, so pasted output takes the place of the cluster file.
-        """
+    def compare_files(self, commands: list[str], depth: int, *, is_comparison: bool) -> bool:
+        """Add a node's files to the input. Follow the finding about those files, or else the first finding."""
         _, script, _ = commands
         previous, self.text, self.is_live = self.text, self.environment.folder / "cluster.txt", False
-        collected = self.environment.capture_output() + self.environment.capture_directories()
-        self.text.write_text(collected + self.capture(script.removesuffix(" >>cluster.txt")))
+        self.text.write_text(self.collect() + self.capture(script.removesuffix(" >>cluster.txt")))
         self.read("status")  # Add any statuses that it asks for, which a cluster file would already have.
         findings = json.loads(self.read("status", "-o", "json").out)["findings"]
         about_files = [item for item in findings if item["id"] in ("LAST-COPY", "FILES")]

@@ -9,9 +9,9 @@ from harness.cluster.addresses import is_ip, join_list, split_list
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import request_output
-from harness.procedures.diagnosis._advice_forecast import describe_stall
+from harness.procedures.diagnosis._advice_forecast import describe_stall, must_pause_before
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.steps import SetEnv
+from harness.procedures.steps import PauseRollout, SetEnv
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 from harness.util.quoting import word
@@ -50,10 +50,20 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
         return
     addresses = _infer_addresses(view)
     value = word(f"NODE_IPS={join_list(addresses)}") if addresses else "NODE_IPS=<ADDRESSES>"
-    stall = describe_stall(view, [SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses)])
-    todo = f"set NODE_IPS to the members' addresses{stall}. "
-    todo += "With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
-    commands: tuple[str, ...] = (f"kubectl set env deployment/{CENTRAL} -n {word(view.namespace)} {value}",)
+    set_node_ips = SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses)
+    command = f"kubectl set env deployment/{CENTRAL} -n {word(view.namespace)} {value}"
+    if must_pause_before(view, set_node_ips):
+        # With a valid NODE_IPS, the other findings apply again. Their fixes are safe even if the files are lost.
+        [pause] = PauseRollout(CENTRAL).commands(view)
+        command = f"{pause} && {command}"
+        todo = (
+            "pause the rollout (it would cost quorum if a stopped member has lost its files), set NODE_IPS to the "
+            "members' addresses, and check the status again"
+        )
+    else:
+        todo = f"set NODE_IPS to the members' addresses{describe_stall(view, [set_node_ips])}"
+    todo += ". With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
+    commands: tuple[str, ...] = (command,)
     if not addresses and view.from_input and not view.reports:
         todo = request_output(". It shows the addresses that NODE_IPS must list")
         commands = (query_all_statuses(Database.NB, view.namespace),)

@@ -15,7 +15,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
-from harness.procedures.diagnosis._advice_forecast import describe_stall
+from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
@@ -30,7 +30,6 @@ from harness.procedures.diagnosis.servers import (
     quorum_size,
 )
 from harness.procedures.diagnosis.stray_servers import find_joining_servers
-from harness.procedures.steps import DeletePod
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
 
@@ -166,7 +165,7 @@ def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Che
             leaving = [member for member in missing if member.status and member.status.status.startswith("leaving")]
             todo = ""
             if leaving:  # A restart helps, because ovsdb/raft.c keeps the leaving state only in memory.
-                stall = describe_stall(view, [DeletePod(leaving[0].name, leaving[0].host)])
+                stall = describe_pod_restart(view, leaving[0].name, leaving[0].host)
                 todo = f"restart the pod on {leaving[0].name}, because its server is stuck leaving the cluster{stall}"
             yield Observation(
                 f"{database} has lost quorum: {up} of {len(servers)} members running, "

@@ -13,12 +13,12 @@ from harness.cluster.file_check import get_file_damage
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis._advice_forecast import describe_stall
+from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
 from harness.procedures.recover_errors import format_file_collection
-from harness.procedures.steps import DeletePod, ScaleMonitor
+from harness.procedures.steps import ScaleMonitor
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.clients import may_have_monitor
 from harness.util.phrases import count_noun
@@ -135,7 +135,7 @@ def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
             if disk_error is None and not failed:
                 continue
             host = report_host(view, report)
-            stall = describe_stall(view, [DeletePod(report.node, host)])
+            stall = describe_pod_restart(view, report.node, host)
             symptom = "Status: failed" if failed else message
             stopped = ScaleMonitor(0).commands(view) if may_have_monitor(view) else ()
             started = ScaleMonitor(1).commands(view) if may_have_monitor(view) else ()

@@ -79,3 +79,14 @@ UNSAFE = {
 @pytest.mark.parametrize("name", UNSAFE)
 def test_finding_has_no_commands_if_restart_is_unsafe(name: str) -> None:
     assert UNSAFE[name](with_node_ips(D, A, B)).commands == ()
+
+
+@pytest.mark.parametrize(("restarted", "is_warned"), [((A, C), True), ((C,), False)])
+def test_advice_warns_if_quorum_depends_on_files_of_stopped_member(restarted: tuple[str, ...], is_warned: bool) -> None:
+    """If no running pod has the old list, restoring NODE_IPS restarts only the pod of C."""
+    cluster = healthy(3, 2)
+    cluster.rollout_halfway(tuple(map(cluster.address, (D, A, B))), restarted)
+    cluster.put_workload(CENTRAL, paused=False, min_ready_seconds=0)
+    finding = find(cluster.crash(C), REPLACED)
+    assert finding.commands
+    assert (f"if {C} has lost its files" in finding.todo) is is_warned

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster import Node
+from harness.cluster import Database, Node
 from harness.cluster.preflight import Check
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
@@ -88,6 +88,17 @@ def test_advice_to_change_node_ips_announces_stall_only_in_small_cluster(members
     cluster.rollout_halfway((*cluster.view().node_ips, "172.18.0.99"), names_of(members))
     finding = diagnose(cluster.view())[0]
     assert any("NODE_IPS=" in command for command in finding.commands)
+    assert ("writes stop" in finding.todo) is is_announced
+
+
+@pytest.mark.parametrize(
+    ("cluster", "is_announced"),
+    [(healthy(3), False), (healthy(3).kill(C), True), (healthy(3).crash(C), True), (healthy(5).kill(C), False)],
+    ids=["no other failure", "node down", "pod down", "node down, five members"],
+)
+def test_advice_to_restart_pod_does_not_count_on_member_that_is_down(cluster: Cluster, is_announced: bool) -> None:
+    view = cluster.tell(Database.NB, B, storage="No space left on device").view()
+    finding = next(check for check in diagnose(view) if check.id == "disk-full")
     assert ("writes stop" in finding.todo) is is_announced
 
 
