@@ -140,8 +140,9 @@ def test_fault_free_removal_and_addition_stall_briefly(verb, members, seed, vers
         first, *_, spare = spec.node_names()
         plan = guarded.remove(lab.view(), first) if verb == "remove" else guarded.add(lab.view(), spare)
         outcome = scenario.swap(lab, plan)
-    # The leader checker can end the pod of the only connected ovn-northd, which costs one back-off period.
-    assert max(map(outcome.stall, Database)) <= 10
+    # If the leader checker ends the pod of sb's leader, ovn-northd backs off during the election (1, 2, 4 and 8 s).
+    has_lost_pod = any("the leader checker ends its pod" in event for _, event in outcome.lab_events)
+    assert max(map(outcome.stall, Database)) <= (17 if has_lost_pod else 5)
 
 
 def test_handover_is_needed_only_before_leader_stops(lab):
