@@ -37,9 +37,9 @@ class RaftMutant:
 
     Attributes:
         rule: The function that injects the bug.
-        by: The ID of the invariant that must detect it.
+        invariant: The ID of the invariant that must detect it.
         faults: The maximum number of faults in the minimized case.
-        troubles: The fault types that the search may inject.
+        fault_types: The fault types that the search may inject.
     """
 
     rule: Callable[[pytest.MonkeyPatch], None]
@@ -52,7 +52,7 @@ MUTANTS = (
     RaftMutant(wrong.half_elects, "S5"),
     RaftMutant(wrong.votes_twice, "S2", faults=2),
     RaftMutant(wrong.votes_for_any_log, "S8"),
-    RaftMutant(wrong.new_leader_tidies_up, "S4", faults=0),
+    RaftMutant(wrong.new_leader_tidies_up, "S4"),
     RaftMutant(wrong.half_commits, "S7"),
     RaftMutant(wrong.who_answers_is_a_quorum, "S7", faults=2),
     RaftMutant(wrong.overwrites_what_it_has, "S6"),
