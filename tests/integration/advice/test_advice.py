@@ -10,12 +10,13 @@ import tomllib
 import pytest
 
 from ci.searches.state import load_states
+from harness.cluster import DATABASES
 from harness.cluster.faults import FaultKind
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.steps import AwaitVoter
 from tests.support.paths import ROOT
 from tests.support.truth.advice import ALL_FAULTS, random_state, run_state
-from tests.support.truth.advice_damage import exempt_damage
+from tests.support.truth.advice_damage import exempt_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.advice_search import run_search_case
 from tests.support.truth.console import run_command
@@ -113,6 +114,21 @@ def test_rows_count_as_lost_even_if_no_leader_remains(monkeypatch: pytest.Monkey
     outcome = run_state(1, "3+1@v1.13.15 cordoned:1=30")
     assert len(outcome.lost_rows) == 2
     assert set(outcome.lost_rows) <= set(outcome.find_inexcusable())
+
+
+def test_rows_that_rebuilt_cluster_acknowledged_count_as_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    state, follow_advice = "3+1@v1.13.15 lost:2=5 lost:3=90", AdviceFollower.run
+    assert not run_state(1, state).lost_rows
+
+    def follow_advice_then_hide_new_rows(operator: AdviceFollower) -> None:
+        lab = operator.environment.lab
+        old_rows = {database: rows_on_disk(operator.environment, database) for database in DATABASES}
+        follow_advice(operator)
+        monkeypatch.setattr(lab, "rows", lambda database, _node: old_rows[database])
+
+    monkeypatch.setattr(AdviceFollower, "run", follow_advice_then_hide_new_rows)
+    lost_rows = run_state(1, state).lost_rows
+    assert ["acknowledged during the run" in damage for damage in lost_rows] == [True, True]
 
 
 def test_control_run_exempts_rows_that_are_lost_without_operator(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -63,10 +63,11 @@ class DamageCheck:
         )
         if not missing and earlier_rows - served:
             outcome.remaining_problems.append(f"the leader of {database} lacks rows that another file has")
-        # The writes to two clusters cannot be merged, so no advice could keep them all.
+        # The writes to two clusters cannot be merged, so only those that reached the remaining cluster must survive.
         cluster_ids = {cid for rows_database, cid in environment.rows_ever_seen if rows_database is database}
-        if cluster_ids <= {status.cluster_id}:
-            record_loss(frozenset(later_rows - served), "rows that were acknowledged during the run are lost")
+        if cluster_ids - {status.cluster_id, None}:  # The file of a joining server has no cluster ID.
+            later_rows = later_rows & environment.rows_ever_seen.get((database, status.cluster_id), frozenset())
+        record_loss(frozenset(later_rows - served), "rows that were acknowledged during the run are lost")
 
     def _find_removed_members(self) -> list[str]:
         view, members = self._environment.lab.view(), self._environment.members_by_database()
