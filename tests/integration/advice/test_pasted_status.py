@@ -7,6 +7,7 @@ A new state is the situation whose number is its seed. To inspect it, run
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -18,7 +19,7 @@ from harness.errors import BadInput
 from harness.procedures import diagnosis
 from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.paths import ROOT
-from tests.support.truth.answers import evaluate_situation
+from tests.support.truth.answers import evaluate_situation, is_justified
 from tests.support.truth.console import run_command
 from tests.support.truth.situations import situation
 from tests.support.truth.table import describe_mistakes, result, result_columns, summarize
@@ -46,6 +47,16 @@ def test_stored_input_is_accepted(failure: KnownFailure) -> None:
         assert read_cluster([Text(path.name, path.read_text(encoding="utf-8"))]).view.reports
     except BadInput as error:
         failure.raise_if_reproduced([f"{failure.state['form']}: {error}"])
+
+
+def test_warning_about_error_is_justified_only_if_input_lacks_its_command() -> None:
+    """The query failed during an outage that has since ended."""
+    evaluation = evaluate_situation(202701010200219, run_plan=False)
+    warning = next(check for check in evaluation.findings if check.id == "not-understood")
+    assert (evaluation.situation.wrong, evaluation.false) == ((), [])
+    assert not is_justified(replace(warning, evidence=("file1.txt, line 3: Role: leader",)), (), evaluation)
+    evaluation.pasted = replace(evaluation.pasted, bare_errors=())
+    assert not is_justified(warning, (), evaluation)
 
 
 def test_printed_removal_from_four_members_does_not_wait_for_kicked_pod() -> None:

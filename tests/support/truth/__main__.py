@@ -71,6 +71,9 @@ has these stages:
 About a third of the situations also include an earlier capture, taken before the fault or during an outage that has
 since ended. Captures with timestamps are pasted in random order.
 
+A warning about an error message that was pasted without its command does not count as a false finding, because the
+input does not show which server failed.
+
 The table summarizes {count} situations. To regenerate it and print a breakdown by fault, run:
 
     {command}

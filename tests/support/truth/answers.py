@@ -140,7 +140,18 @@ def is_justified(check: Check, problems: Iterable[ClusterProblem], evaluation: E
         )
     if check.id in MISSING_DATA_FINDINGS:
         return True
+    if check.id == "not-understood" and _quotes_only_bare_errors(check, evaluation.pasted):
+        return True
     return any(problem.has_broad_effects or _is_about(_text(check), problem) for problem in problems)
+
+
+def _quotes_only_bare_errors(check: Check, pasted: Pasted) -> bool:
+    """Return whether each line that ``check`` quotes is a real error that was pasted without its command.
+
+    Such an error does not show which server was queried, so ovnswap cannot know whether the problem still exists.
+    """
+    quoted = [evidence.partition(": ")[2] for evidence in check.evidence]
+    return bool(quoted) and all(any(line in error for error in pasted.bare_errors) for line in quoted)
 
 
 def choose_request(current: Situation) -> PlanRequest:

@@ -19,12 +19,19 @@ from tests.support.truth.situations import Capture, Output, Situation
 
 @dataclass(frozen=True)
 class Pasted:
-    """The input for ovnswap. ``shows`` lists the kinds of output in it, and ``form`` describes its formatting."""
+    """The input for ovnswap.
+
+    Attributes:
+        shows: The kinds of output in the input.
+        form: A description of the formatting.
+        bare_errors: The output of the status queries that failed, if the input does not have their commands.
+    """
 
     texts: tuple[Text, ...]
     shows: frozenset[str]
     form: str
     namespace: str | None
+    bare_errors: tuple[str, ...]
 
 
 INTERRUPT_AFTER = 3
@@ -132,7 +139,12 @@ def paste(situation: Situation, *, plain: bool = False) -> Pasted:
     shows_namespace = one_log or any(namespace in output.text for capture in captures for output in capture.outputs)
     explicit_namespace = None if shows_namespace or namespace == "kube-system" else namespace
     files = tuple(Text(f"file{number}.txt", text) for number, text in enumerate(texts, 1))
-    return Pasted(files, shows, form + " log" * one_log + order, explicit_namespace)
+    bare_errors = () if one_log else tuple(error for capture in captures for error in _list_status_errors(capture))
+    return Pasted(files, shows, form + " log" * one_log + order, explicit_namespace, bare_errors)
+
+
+def _list_status_errors(capture: Capture) -> list[str]:
+    return [output.text for output in capture.outputs if " cluster/status " in output.command and not output.shows]
 
 
 def _format_capture(capture: Capture, prompt: str) -> list[str]:
