@@ -254,6 +254,19 @@ def test_restore_sends_nothing_if_no_row_differs(backup_and_now):
     assert not executor.written
 
 
+@pytest.mark.parametrize("is_copy_damaged", [True, False], ids=["damaged-copy", "failed-copy"])
+def test_restore_sends_nothing_if_current_rows_cannot_be_read(backup_and_now, monkeypatch, is_copy_damaged):
+    (backup, now), view = backup_and_now, healthy(3).view()
+    executor = ScriptedExecutor(now, view)
+    if is_copy_damaged:
+        now.write_bytes(now.read_bytes()[:40])
+    else:
+        monkeypatch.setattr(executor, "backup", lambda *_: Reply(1, "connection reset"))
+    with pytest.raises(StepFailed, match="no row was changed"):
+        find_step(restore(view, str(backup)), RestoreBackup).act(executor, view)
+    assert not executor.written
+
+
 @pytest.mark.parametrize(
     ("reply", "error_type", "pattern"),
     [
