@@ -60,7 +60,7 @@ def sandboxed(*row: object) -> object:
             "a.sh", f"{K} get ds ovs-ovn -o yaml | sed s/v1.14.5/v1.14.9/ | {K} apply -f -", INCONCLUSIVE, "14.9"
         ),
         sandboxed("a.sh", f"{K} get ds -o wide --show-labels; {HELM} -f values.yaml", INCONCLUSIVE, "v1.15.10"),
-        ("a.sh", f"{HELM} --version v1.15.2; {K} delete pod -l app=ovn-central", FAILED, ""),
+        ("a.sh", f"{K} delete pod -l app=ovn-central; {HELM} --version v1.15.2", FAILED, ""),
         ("a.sh", "kubectl -n shop rollout restart sts/cart; kubectl -n shop rollout status sts/cart", OK, ""),
         ("a.md", f"{K} set image deploy/coredns coredns=coredns:1.11.3", OK, ""),
         sandboxed("a.sh", f"{K} get ds --show-labels; {K} scale deploy metrics-server --replicas=2", OK, ""),
@@ -92,6 +92,12 @@ def test_upgrade_is_inconclusive_if_title_names_target_release(tmp_path: Path) -
     path = Path(write_runbook(tmp_path, "a.md", f"{HELM} --version v1.16.2"))
     path.write_text(path.read_text().replace("Maintenance", "Upgrade to Kube-OVN v1.16.2"))
     assert exit_codes(str(path)) == (INCONCLUSIVE, INCONCLUSIVE)
+
+
+def test_damage_after_upgrade_fails_lint_but_is_inconclusive_in_gate(tmp_path: Path) -> None:
+    """The lab skips the upgrade, so its later state is not evidence of what the script does."""
+    path = write_runbook(tmp_path, "a.sh", f"{HELM} --version v1.15.2", f"{K} delete pod -l app=ovn-central")
+    assert exit_codes(path, *RELEASE) == (FAILED, INCONCLUSIVE)
 
 
 def test_upgrade_is_inconclusive_in_script_that_cannot_run(tmp_path: Path) -> None:
