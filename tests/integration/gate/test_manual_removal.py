@@ -20,7 +20,8 @@ from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
-RUNS = 700 if os.environ.get("OVN_SAMPLE") == "all" else 10
+FEW_RUNS = 10
+RUNS = 700 if os.environ.get("OVN_SAMPLE") == "all" else FEW_RUNS
 OLD_NODE = "kube-ovn-control-plane2"
 CHANGES = 19
 """The number of changes that the procedure makes on the current release without a fault."""
@@ -33,9 +34,11 @@ def test_translation_has_same_commands():
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("page", [ENGLISH, CHINESE], ids=["en", "zh"])
 def test_manual_removal_passes_gate_as_written(page):
-    result = ovnswap("gate", str(page), "--runs", str(RUNS), "--time-budget", "all", "--replays", "0", "-v")
+    runs = RUNS if page == ENGLISH else FEW_RUNS  # The translation has the same commands.
+    result = ovnswap("gate", str(page), "--runs", str(runs), "--time-budget", "all", "--replays", "0", "-v")
     assert result.exit_code == ExitCode.OK, result.output
     assert format_execution_method(INTERPRETED) in result.stdout
 
@@ -88,6 +91,12 @@ def test_manual_removal_leaves_rollout_paused_if_node_is_lost_during_pause(node)
     run = run_on_current_release(f"9:after:node-loss@{node}")
     assert (run.code, run.failures) == (1, ()), run.output
     assert run.output.endswith("timed out: is_healthy\n")
+
+
+def test_manual_removal_resumes_rollout_if_old_pod_is_deleted_just_before_pause():
+    run = run_on_current_release("11:tolerance=0:sb-only@kube-ovn-control-plane")
+    assert "paused\ntimed out: is_healthy\nstarted removal" in run.output
+    assert (run.code, run.failures) == (0, ()), run.output
 
 
 @pytest.mark.slow
