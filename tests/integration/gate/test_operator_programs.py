@@ -31,7 +31,7 @@ MISTAKE_LOCATIONS = {
     "role-restart/site.yml": None,
     "cron-wrong/weekly.sh": ("cron-wrong/lib.sh", 5),
     "helm-add.sh": ("helm-add.sh", 18),  # In the rollout, the new node leads nb before the old pods list it.
-    "make-remove/Makefile": ("make-remove/Makefile", 11),
+    "make-remove/Makefile": ("make-remove/Makefile", 18),  # It restarts a pod while nb has only two members.
     "restart.zh.md": ("restart.zh.md", 7),  # It deletes a pod without checking the other members first.
     "role-add/add.yml": ("role-add/roles/ovn_member/tasks/main.yml", 12),
     "workflow.yml": ("workflow.yml", 17),

@@ -10,10 +10,11 @@ def kubectl(*words):
 
 
 ips = ",".join([*MEMBERS, NEW_IP])
+for name in ("ds/ovs-ovn", "deploy/kube-ovn-controller"):
+    kubectl("set", "env", name, f"OVN_DB_IPS={ips}")
+    kubectl("rollout", "status", name, "--timeout=600s")
+subprocess.run(["ssh", NEW_NODE, "rm", "-rf", "/etc/origin/ovn"], check=True)
 kubectl("label", "node", NEW_NODE, "kube-ovn/role=master")
 kubectl("scale", "deploy/ovn-central", "--replicas=4")
 kubectl("set", "env", "deploy/ovn-central", f"NODE_IPS={ips}")
 kubectl("rollout", "status", "deploy/ovn-central", "--timeout=600s")
-for name in ("ds/ovs-ovn", "deploy/kube-ovn-controller"):
-    kubectl("set", "env", name, f"OVN_DB_IPS={ips}")
-    kubectl("rollout", "status", name, "--timeout=600s")
