@@ -204,7 +204,7 @@ EXPECTED_FAILURES = {
     "add_by_hand.sh": "",
     "drain_in_turn.sh": "",
     "helm_like_apply.sh": "",
-    "kick_too_many.sh": "P8: nb server at 172.18.0.3 has members 172.18.0.3, expected 172.18.0.3,172.18.0.4,172.18.0.5",
+    "kick_too_many.sh": "P8: nb server at 172.18.0.4 is not responding",
     "page_with_variables.sh": "quorum",
     "replace_with_functions.sh": "",
     "restart_all.sh": "quorum",
@@ -214,7 +214,7 @@ EXPECTED_FAILURES = {
     "scale_by_module.yml": "quorum",
     "scale_clients_by_module.yml": "",
     "scale_to_nothing.py": "quorum",
-    "wait_for_ever.sh": "the script does not finish",
+    "wait_for_ever.sh": "P9: deployment/ovn-central has 4 replicas, expected 3",
     "watch_and_restart.py": "",
     "wipe_a_member.sh": "nb on kube-ovn-control-plane is missing acknowledged writes",
 }
