@@ -12,8 +12,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from harness.cluster import health
+from harness.cluster._divergence import may_have_diverged
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.raft_status import MemberStatus
 from harness.cluster.run_record import RunRecord, unfinished
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
 from harness.util.phrases import count_noun
@@ -47,6 +49,7 @@ _PRESERVED_SUFFIX = re.compile(r"(\.(last-copy|aside|backup|failed-\w+)-.*)?")
 """The suffixes with which recoveries, plans and Kube-OVN's start script preserve a database file."""
 _CLUSTER_ID_PATTERN = re.compile(rf"([0-9a-f]{{{ID_DIGITS}}})-")
 _SERVER_PATTERN = re.compile(r'([0-9a-f]{4})\("([^"]+)"\)')
+_LEFT_NOTE_PATTERN = re.compile(r'^ note: "left"$', re.MULTILINE)
 _DATE_PATTERN = re.compile(r"^ (\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)", re.MULTILINE)
 
 
@@ -178,7 +181,8 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
     No step may rename or delete these copies until the operator has chosen which data to keep.
 
     A copy of the running Raft cluster is included if its commit index is beyond the end of the running servers' logs.
-    This happens if the leader lost its disk and restarted with its old server ID.
+    This happens if the leader lost its disk and restarted with its old server ID. It is also included if the leader may
+    have elected itself from the bootstrap snapshot, because the two logs then have different entries at the same index.
 
     A copy of another Raft cluster is included, unless it is from another Kubernetes cluster or a recovery or restore
     has replaced it. If that copy has a single member, it may have been bootstrapped on an empty disk. It is then
@@ -193,7 +197,7 @@ def copies_ahead(view: ClusterView, database: Database, copies: Iterable[Databas
     following = _find_log_ends(view, database, leader_cluster)
     end = max(following.values())
     rest = [copy for copy in copies if copy.members and not copy.is_kept and copy.node not in following]
-    same = [copy for copy in rest if copy.cluster_id == leader_cluster and copy.commit > end]
+    same = [copy for copy in rest if copy.cluster_id == leader_cluster and _is_ahead(view, copy, pair[1], end)]
     threshold = end if len(pair[1].servers) > 1 else min(end, FIRST_ENTRIES)
     other = [copy for copy in rest if copy.cluster_id != leader_cluster]
     ahead = rank_copies([*same, *(copy for copy in other if _may_have_rows(view, copy, copies, threshold))])
@@ -206,6 +210,11 @@ def _find_log_ends(view: ClusterView, database: Database, cluster_id: str) -> di
     """Return the last log index of each server of the Raft cluster ``cluster_id`` that knows a leader, by node."""
     statuses = view.statuses(database)
     return {node: item.log_end - 1 for node, item in statuses if item.cluster_id == cluster_id and item.has_leader}
+
+
+def _is_ahead(view: ClusterView, copy: DatabaseCopy, leader: MemberStatus, end: int) -> bool:
+    """Check whether ``copy`` may have entries that are missing from its own cluster, whose logs end at ``end``."""
+    return copy.commit > end or may_have_diverged(view, copy, [entry.sid4 for entry in leader.servers])
 
 
 def _may_have_rows(view: ClusterView, copy: DatabaseCopy, copies: Sequence[DatabaseCopy], threshold: int) -> bool:
@@ -344,4 +353,5 @@ def read_log(database: Database, name: str, cluster_id: str, text: str) -> Datab
     if not configurations or not (members := configurations[-1][1]):
         return None
     dates = _DATE_PATTERN.findall(text)
-    return DatabaseCopy(database, name, cluster_id, own, term, index, commit, members, dates[-1] if dates else "")
+    written, has_left = dates[-1] if dates else "", _LEFT_NOTE_PATTERN.search(text) is not None
+    return DatabaseCopy(database, name, cluster_id, own, term, index, commit, members, written, has_left=has_left)

@@ -385,6 +385,8 @@ class DatabaseCopy:
     members: tuple[tuple[str, str], ...]
     written: str = ""
     node: str = ""
+    has_left: bool = field(default=False, kw_only=True)
+    """Whether the file records that its server has left the cluster."""
 
     @property
     def is_kept(self) -> bool:

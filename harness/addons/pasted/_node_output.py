@@ -15,6 +15,7 @@ _FIELDS = {
     "server_id": r"server_id: [0-9a-f]{4}",
     **{key: rf"{key}: [0-9]{{1,20}}" for key in ("prev_term", "prev_index", "term", "index", "commit_index")},
     **{key: rf"{key}: {_SERVER}(?:, {_SERVER})*" for key in ("prev_servers", "servers")},
+    "note": r'note: "left"',
     "date": r"[0-9]{4}-[0-9: -]{14}",
 }
 """The patterns of the lines from ``ovsdb-tool show-log``, which indents them by one space."""

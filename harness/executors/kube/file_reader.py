@@ -18,7 +18,7 @@ READ_FILES_SCRIPT = (
     + LIMIT_MEMORY_SCRIPT
     + r"""cd "$1" || exit
 shift
-fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| [0-9]{4}-[0-9: -]{14}'
+fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| note: "left"| [0-9]{4}-[0-9: -]{14}'
 for name in "$@"; do
   file=$name
   case $name in */*) file=../$name ;; esac

@@ -445,4 +445,4 @@ def _describe_copy(database: Database, name: str, disk: Disk) -> DatabaseCopy:
     commit = max([record.position for record in disk.records if isinstance(record, CommitRecord)], default=0)
     commit = max(commit, disk.header.prev_index)
     members = tuple((sid[:4], host_of(address)) for sid, address in disk.configuration().items())
-    return DatabaseCopy(database, name, disk.cid or "", disk.sid[:4], term, index, commit, members)
+    return DatabaseCopy(database, name, disk.cid or "", disk.sid[:4], term, index, commit, members, has_left=disk.left)

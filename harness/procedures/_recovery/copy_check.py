@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import Database, DatabaseCopy
+from harness.cluster._divergence import may_lack_entries
 from harness.cluster.database_copy import copies_ahead, describe_copies, rank_copies, was_replaced
 from harness.procedures._recovery.decisions import CopySelection, Decision
 from harness.procedures._recovery.facts import RecoveryFacts
@@ -48,6 +49,8 @@ def _is_newer(facts: RecoveryFacts, copy: DatabaseCopy, selection: CopySelection
     same_cluster = [kept for kept in selection.kept if kept.cluster_id == copy.cluster_id]
     if not same_cluster:
         return _has_own_data(facts, copy, selection)
+    if all(may_lack_entries(view, kept, copy) for kept in same_cluster):
+        return True
     if selection.is_rebuilt:
         # A lost member may have acknowledged an entry that this copy does not know to be committed.
         return all(copy.covers(kept) and not kept.covers(copy) for kept in same_cluster)

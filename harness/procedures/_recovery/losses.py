@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from harness.cluster import ClusterView, Database, DatabaseCopy
+from harness.cluster._divergence import may_lack_entries
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import FIRST_ENTRIES, LAST_COPY, rank_copies, was_replaced
 from harness.cluster.health import majority
@@ -69,7 +70,10 @@ def _rank_authoritative_copies(facts: RecoveryFacts, database: Database) -> tupl
     usable = [copy for copy in copies if copy.members and not was_replaced(copy, copies)]
     clusters = _find_chosen_clusters(usable, facts.choice.node) or _infer_cluster(database, usable, copies)
     authoritative = [copy for copy in usable if copy.cluster_id in clusters]
-    return rank_copies([copy for copy in authoritative if not _is_redundant(copy, authoritative)])
+    ranked = rank_copies([copy for copy in authoritative if not _is_redundant(copy, authoritative)])
+    # The terms and indexes of logs that have diverged cannot be compared, so the operator's choice decides.
+    chosen = [copy for copy in ranked if copy.node == facts.choice.node]
+    return tuple(sorted(ranked, key=lambda other: any(may_lack_entries(facts.view, other, copy) for copy in chosen)))
 
 
 def _is_redundant(copy: DatabaseCopy, copies: list[DatabaseCopy]) -> bool:

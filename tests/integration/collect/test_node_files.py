@@ -16,6 +16,7 @@ from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileState
 from harness.errors import BadInput
 from tests.support.pasted.node_output import add_checksum
+from tests.support.raft_records import LEFT_NOTE
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 PODS = """$ kubectl -n kube-system get pod -o wide
@@ -75,6 +76,14 @@ def test_script_describes_intact_and_damaged_files(on_host: bool, directory: Pat
     problems = {problem.name: problem.state for problem in files.problems}
     assert problems == dict.fromkeys(("ovnsb_db.db", "ovnsb_db.db.backup-1"), FileState.DAMAGED)
     assert {path: path.read_bytes() for path in directory.iterdir()} == before
+
+
+def test_script_shows_which_server_has_left(directory: Path) -> None:
+    with (directory / "ovnnb_db.db").open("ab") as file:
+        file.write(LEFT_NOTE)
+    files = read_files(run_script(directory, BETA | {"ovsdb-tool": f'exec {shutil.which("ovsdb-tool")} "$@"'}))
+    assert files.source is FileSource.VERIFIED
+    assert {copy.name: copy.has_left for copy in files.copies} == {"ovnnb_db.db": True, "ovnsb_db.db": False}
 
 
 def test_files_are_unread_without_ovsdb_tool(directory: Path) -> None:

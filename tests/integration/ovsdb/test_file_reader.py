@@ -13,6 +13,7 @@ from harness.cluster.backup_file import as_standalone
 from harness.cluster.file_problem import FileState
 from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
+from tests.support.raft_records import LEFT_NOTE
 
 SB = Database.SB
 SCHEMA = {
@@ -31,15 +32,29 @@ def create(directory: Path, rows: int = 1) -> Path:
     return directory / SB.file
 
 
-def read(directory: Path, free_mib: int = 4096) -> list[object]:
-    """Return the readings of sb's file, as states and ``"copy"``, in a container with that much free memory."""
+def read_file(directory: Path, free_mib: int = 4096) -> list[object]:
+    """Return the readings of sb's file in a container with that much free memory."""
     (directory / "memory.max").write_text(f"{(1024 + free_mib) << 20}\n")
     (directory / "memory.current").write_text(f"{1024 << 20}\n")
     script = READ_FILES_SCRIPT.replace("/sys/fs/cgroup", str(directory))
     process = subprocess.run(["sh", "-c", script, "sh", directory, SB.file], capture_output=True, check=True)
     result = ExecResult(ExecOutcome.DONE, 0, process.stdout, process.stderr)
-    readings = parse_readings([SB.file], result, FileState.UNREAD)[SB.file]
+    return list(parse_readings([SB.file], result, FileState.UNREAD)[SB.file])
+
+
+def read(directory: Path, free_mib: int = 4096) -> list[object]:
+    """Return the readings of sb's file, as states and ``"copy"``."""
+    readings = read_file(directory, free_mib)
     return ["copy" if isinstance(reading, DatabaseCopy) else reading.state for reading in readings]
+
+
+@pytest.mark.unsampled
+@pytest.mark.parametrize("has_left", [True, False])
+def test_reading_shows_whether_server_has_left(tmp_path, has_left):
+    path = create(tmp_path)
+    if has_left:
+        path.write_bytes(path.read_bytes() + LEFT_NOTE)
+    assert [copy.has_left for copy in read_file(tmp_path)] == [has_left]
 
 
 def test_file_is_marked_unread_if_it_exceeds_free_memory(tmp_path):

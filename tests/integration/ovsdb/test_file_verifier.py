@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 import shutil
 import subprocess
@@ -17,15 +16,11 @@ from harness.cluster.backup_file import as_standalone
 from harness.cluster.file_problem import FileState
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
+from tests.support.raft_records import record
 
 SB = Database.SB
 TABLES = {"T": {"isRoot": True, "columns": {"a": {"type": "string"}}}}
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
-
-
-def record(**fields: object) -> bytes:
-    body = json.dumps(fields).encode() + b"\n"
-    return f"OVSDB CLUSTER {len(body)} {hashlib.sha1(body, usedforsecurity=False).hexdigest()}\n".encode() + body
 
 
 def check(directory: Path, records: bytes, rows: int = 1, free_mib: int = 4096) -> FileState | None:

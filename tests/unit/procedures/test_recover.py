@@ -341,7 +341,7 @@ def test_recover_renames_files_of_kicked_server_unless_its_log_is_ahead(commit, 
 
     def files(name, own, nb):
         sb = DatabaseCopy(Database.SB, Database.SB.file, "b" * 8, own, 3, 9, 9, tuple(hosts))
-        copies = (DatabaseCopy(Database.NB, Database.NB.file, "a" * 8, own, *nb), sb)
+        copies = (DatabaseCopy(Database.NB, Database.NB.file, "a" * 8, own, *nb, has_left=name == C), sb)
         return NodeFiles(name, tuple(copy.name for copy in copies), copies=copies)
 
     files_by_node = {

@@ -16,6 +16,7 @@ from harness.procedures._recovery.resume_restore import plan_remaining_restore
 from harness.procedures.recover import recover
 from harness.procedures.recover_leftovers import plan_leftover_cleanup
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps.projection import with_workload
 from tests.support.backups import insert, write_backup
 from tests.support.views import CLUSTER_IDS, A, B, C, healthy
 
@@ -199,6 +200,29 @@ def test_copy_of_old_cluster_is_protected_unless_recovery_included_its_rows(pres
     preserved = replace(build_copy(A, name=PRESERVED), index=preserved_index, commit=preserved_index)
     copies = [build_copy(A, cluster=CLUSTER_IDS[NB]), preserved, build_copy(C)]
     assert (build_copy(C) in copies_ahead(healthy(2, 1).view(), NB, copies)) == is_protected
+
+
+@pytest.mark.parametrize(
+    ("has_left", "is_listed", "is_protected"), [(False, True, True), (True, True, False), (False, False, False)]
+)
+def test_shorter_log_is_protected_from_single_leader_unless_its_server_was_removed(has_left, is_listed, is_protected):
+    view = healthy(1, 1).view()
+    leader = view.leader(NB)[1]
+    if is_listed:
+        node_ips = {"NODE_IPS": f"{SERVERS[A][1]},{SERVERS[B][1]}"}
+        view = with_workload(view, replace(view.workload(CENTRAL), env=node_ips))
+    members = ((leader.server_id[:4], SERVERS[A][1]), SERVERS[B])
+    copy = replace(build_copy(B, cluster=CLUSTER_IDS[NB]), members=members, index=2, commit=2, has_left=has_left)
+    assert copy.index < leader.log_end
+    assert (copy in copies_ahead(view, NB, [copy])) == is_protected
+
+
+def test_recover_asks_for_copy_if_first_member_has_longer_log_without_other_members():
+    lone = replace(build_copy(A, members=(A,)), term=4, index=50, commit=50)
+    view, files = build_stopped_view(), build_files(lone)
+    with pytest.raises(BadInput, match=f"--copy {B}"):
+        recover(view, (), "", files.get)
+    assert not recover(view, (), B, files.get).refusals
 
 
 def build_leftover_files(**changes):

@@ -5,7 +5,7 @@
 
 export LC_ALL=C QUOTING_STYLE=literal # The output of ls must not depend on the settings of the user.
 directory=${1:-/etc/origin/ovn}
-fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| [0-9]{4}-[0-9: -]{14}'
+fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| note: "left"| [0-9]{4}-[0-9: -]{14}'
 
 # tool COMMAND FILE: run ovsdb-tool. Most nodes lack it, so fall back to the copy in the ovs-ovn container. Only the
 # mount namespace is entered, so the memory that the tool needs does not count against that container's limit.
@@ -22,8 +22,8 @@ tool() {
 
 inspect() { tool db-cid "$1" && tool show-log "$1"; }
 
-# summarize: print the last configuration, entry, commit index and date by Raft's rules. An entry replaces those from
-# its index on. A gap ends the log, and is reported like an error of ovsdb-tool.
+# summarize: print the last configuration, entry, commit index, note and date by Raft's rules. An entry replaces those
+# from its index on. A gap ends the log, and is reported like an error of ovsdb-tool.
 summarize() {
   awk '
     /^ prev_index: / { last = $2 }
@@ -32,11 +32,12 @@ summarize() {
     /^ index: / { last = $2; entry = term "\n" $0; servers[last] = servers[last - 1] }
     /^ servers: / { servers[last] = $0 }
     /^ commit_index: / { commit = $0 }
+    /^ note: / { note = $0 }
     /^ [0-9]/ { date = $0 }
     /^exit / { status = $0 }
     END {
       if (gap) status = "exit 1\nlog: gap in the Raft log: the file lacks entry " (last + 1)
-      print servers[last] "\n" entry "\n" commit "\n" date "\n" status
+      print servers[last] "\n" entry "\n" commit "\n" note "\n" date "\n" status
     }' | grep .
 }
 
