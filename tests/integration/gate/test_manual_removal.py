@@ -99,6 +99,13 @@ def test_manual_removal_resumes_rollout_if_old_pod_is_deleted_just_before_pause(
     assert (run.code, run.failures) == (0, ()), run.output
 
 
+def test_manual_removal_is_not_blamed_for_kick_that_waits_for_frozen_leader():
+    """The other member's container is killed during that wait, so no server responds."""
+    run = run_on_current_release("13:before:says-ready@kube-ovn-control-plane")
+    assert "failed to send removal request" in run.output
+    assert (run.code, run.failures) == (1, ()), run.output
+
+
 @pytest.mark.slow
 def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
     spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=TODAY), ())

@@ -132,8 +132,11 @@ def _diff_node(
         # A follower forwards the kick, so the leader starts the removal only after the command has returned.
         receiver = dict(before.view.statuses(kick.database)).get(node)
         is_forwarded = is_last and receiver is not None and receiver.has_leader and not receiver.is_leader
+        # If no server responds, the members are unknown. That does not show that the kick has removed one.
+        is_known = health.authoritative_status(after.view, kick.database) is not None
         for server, host in _list_staying_servers(before.view, kick.database).items():
-            if host == kick.address and (is_forwarded or server not in remaining):
+            is_removed = is_known and server not in remaining
+            if host == kick.address and (is_forwarded or is_removed):
                 has_kicked = True
                 yield "kick", (kick.database, node, server)
     # A leader that kicks itself exits, but it is no longer a member by then.
