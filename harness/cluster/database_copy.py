@@ -15,9 +15,8 @@ from harness.cluster import health
 from harness.cluster._divergence import may_have_diverged
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.raft_status import MemberStatus
 from harness.cluster.run_record import RunRecord, unfinished
-from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
+from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, NodeFiles
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
