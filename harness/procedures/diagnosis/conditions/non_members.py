@@ -273,7 +273,9 @@ def _advise_on_possible_second_cluster(
         return todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
     comparison = _suggest_file_comparison(view, (reachable or outside)[0])
     if commands:
-        comparison = replace(comparison, after=". To check manually, compare the cluster IDs of the files")
+        # A first member that elects itself keeps its cluster ID.
+        manual_check = "To check manually, compare the cluster IDs of the files (equal IDs do not rule out a split)"
+        comparison = replace(comparison, after=f". {manual_check}")
     return comparison.format(), commands
 
 
