@@ -32,6 +32,12 @@ def can_transfer_stop_leader(view: ClusterView) -> bool:
     return any(map(_exits_on_first_detection, find_central_releases(view) or ("",)))
 
 
+def is_release_known_to_be_affected(view: ClusterView) -> bool:
+    """Return whether a transfer can stop the former leader, without assuming that for an unknown release."""
+    known = (release for release in find_central_releases(view) if parse_release(release) != (0, 0))
+    return any(map(_exits_on_first_detection, known))
+
+
 def is_transfer_safe(view: ClusterView, hosts: Collection[str]) -> bool:
     """Return whether nb and sb keep quorum if the servers at ``hosts`` transfer leadership now."""
     if not can_transfer_stop_leader(view):

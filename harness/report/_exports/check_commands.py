@@ -12,15 +12,16 @@ from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, _northd_lock, nb_leader, run_record
 from harness.cluster._backups.copy_scripts import FREE_MEMORY, as_one_line
-from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
+from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_release_known_to_be_affected
 from harness.cluster.health import majority
-from harness.procedures.safety_rules import SafetyRule
+from harness.procedures.safety_rules import LEADERS_LISTED, SafetyRule
 from harness.procedures.steps import command_lines as lines
 from harness.util.quoting import Expression, clean, word
 
 STOP_PREFIX = "STOP: "
 """The start of the line that a failed test prints."""
 
+_MAX_TRANSFERS = 16
 _EACH_POD = Expression("$p")
 _NODE_IPS = '.spec.containers[*].env[?(@.name=="NODE_IPS")].value'
 _CHECK_FILES = rf"""{FREE_MEMORY}[ -z "$free" ] || {{ ulimit -c 0; ulimit -v "$((free * 3 / 4 + 1))"; }} 2>/dev/null;
@@ -188,6 +189,7 @@ def move_leader_off(
     If a transfer can stop the leader, each attempt first waits for the pods on ``members``. Only one node then
     transfers, and the command waits for the leader checker. These releases choose a random successor, so they get more
     attempts. During the wait, ovn-northd's lock leaves the ``outdated`` nodes, whose pods may not list the successor.
+    The command fails if it needs all attempts, because the leader would then have to move while another member is down.
     """
     is_leader = f"{lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
     if not can_transfer_stop_leader(view):
@@ -204,7 +206,17 @@ def move_leader_off(
         script = word(_northd_lock.build_northd_script(*_northd_lock.REQUEUE))
         requeue = _in_pods_on(view, outdated, lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
         pause = f"sleep 1; {requeue}; {pause}"
-    return f"for try in $(seq 16); do {wait}; {from_one_node} | grep . || break; {pause}; done"
+    loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {from_one_node} | grep . || break; {pause}; done"
+    if not is_release_known_to_be_affected(view):
+        # So many failed attempts indicate an OVS with a fixed successor, which only the unaffected releases ship.
+        # A failure would stop their operators at every retry.
+        return loop
+    problem = (
+        f"the leader of {database} stays on {' or '.join(nodes)}, so the next restart could cost quorum -> "
+        "run this command again, and check whether the other members lag behind"
+    )
+    has_attempts_left = f'[ "$try" -lt {_MAX_TRANSFERS} ]'
+    return f"{loop}; {stop_unless(has_attempts_left, LEADERS_LISTED, problem)}"
 
 
 def wait_for_server_stop(view: ClusterView, node: str) -> str:

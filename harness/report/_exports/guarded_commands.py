@@ -203,6 +203,8 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
             nodes = unlisted if has_stopped else [*(pod.node for pod in stopping if pod.node), *unlisted]
             if command := move_leader_off(view, nodes, database):
                 purpose = f"move the leader of {database} off {' and '.join(nodes)}"
+                if checks.STOP_PREFIX in command:
+                    purpose += ", and stop if this prints STOP"
                 yield _describe(rules.LEADERS_LISTED, command, purpose)
 
 
