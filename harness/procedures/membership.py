@@ -244,7 +244,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
     ]
     client_steps = list(updates.final_steps)
     if old is not None and lookup.has_node_object(view, old):
-        # With its old files, the node could return as a stale member.
+        # A kicked server cannot rejoin with its old files, so they would prevent adding the node again.
         central_steps.append(steps.ClearFiles(old.name, old.address, view.directory, is_down=not old.ready))
         client_steps += build_monitor_move(view, old.name)
     notes = (*build_node_notes(view, change), *updates.notes, *build_transfer_notes(view, central_steps))

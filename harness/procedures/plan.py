@@ -342,7 +342,7 @@ def _find_steps_while_stopped(steps: Sequence[Step]) -> set[int]:
 
 
 def _find_steps_with_unlisted_voter(steps: Sequence[Step], *, unlisted_at_start: Collection[str]) -> set[int]:
-    """Return the indexes of the steps after which a write client would lose its database if a new voter became leader.
+    """Return the indexes of the steps after which a client's writes would stall if a new voter became the leader.
 
     Only the clients that the plan updates count. Before its first update, a client lists none of the new voters.
     """

@@ -30,7 +30,7 @@ COMMANDS_PER_ROLL = 3
 
 
 def list_possible_moves(change: MembershipChange, state: ModelState) -> list[ModelStep]:
-    """Return a step for each command that brings ``state`` closer to the target, whether or not it is safe."""
+    """Return a step for each candidate command in ``state``, before the guarded procedure's rules are applied."""
     return [
         *_list_kicks(change, state),
         *_list_label_changes(change, state),
@@ -67,7 +67,7 @@ def _list_kicks(change: MembershipChange, state: ModelState) -> Iterator[ModelSt
         if count_tolerated_failures(live=live, members=members) < 0:
             continue  # A kick needs a leader.
         if size(members) == 1:
-            continue  # The only server would leave permanently, and the database with it.
+            continue  # The last server never finishes leaving, and can block writes until it restarts.
         departing = without(members, change.target_members)
         for node in change.nodes:
             if contains(departing, node):
@@ -130,7 +130,7 @@ def _list_scalings(change: MembershipChange, state: ModelState) -> Iterator[Mode
 
 
 def _scale_down(change: MembershipChange, state: ModelState, replicas: int) -> kubernetes.Transition | None:
-    """Delete the surplus pods. Return None if that can cost quorum, or leave a member without a pod."""
+    """Delete the surplus pods. Return None if that can cost quorum, or leave a Ready member without a pod."""
     ready = change.find_ready(state)
     pods, cost = list(state.pods), NO_COST
     pending = max(0, state.replicas - count_pods(pods))

@@ -30,8 +30,8 @@ def select_guarded_moves(change: MembershipChange, state: ModelState, moves: lis
         for move in moves
         if _is_command_allowed(change, state, move.command) and _is_result_safe(change, state, move.state)
     ]
-    # A server that was kicked from one database crash-loops, which also stops its server of the other database. No
-    # other command may therefore run between the two kicks.
+    # A pod that was kicked from one database fails its liveness probe, and the kubelet then also stops its server of
+    # the other database. The second kick therefore comes next, unless another rule blocks it.
     is_between_kicks = not is_subset(state.nb ^ state.sb, change.target_members)
     kicks = [move for move in allowed if move.command.verb in KICKS]
     if is_between_kicks and kicks:
@@ -77,7 +77,11 @@ def _is_scheduling_ambiguous(before: ModelState, after: ModelState) -> bool:
 
 
 def _are_other_members_live(change: MembershipChange, state: ModelState, node: int) -> bool:
-    """Return whether all members except ``node`` run. Only then may a command stop or remove a member."""
+    """Return whether all members except ``node`` run.
+
+    Restarts and kicks require this, because stopping a second member could cost quorum. A scale-down has its own
+    quorum check in ``moves._scale_down``.
+    """
     return is_subset(without(members_of_either(state), only(node)), change.find_live(state))
 
 
@@ -103,7 +107,8 @@ def _can_kick(change: MembershipChange, state: ModelState, command: ModelCommand
         return False
     if not change.leader_deletes_database:
         return True
-    # Any live server can become the leader, and then compares the members with the NODE_IPS of its own pod.
+    # On these releases, a leader deletes its database if there are fewer members than addresses in its own pod's
+    # NODE_IPS. Any live server can become the leader, so check all of their pods.
     templates = (state.pods[other] for other in change.nodes if contains(live, other))
     address_counts = (size(get_addresses(template, node_count=len(state.pods))) for template in templates)
     return all(count <= size(remaining) for count in address_counts)
@@ -118,6 +123,7 @@ def _can_unlabel(change: MembershipChange, state: ModelState, node: int) -> bool
     if not contains(members_of_either(state), node):
         return True
     # If the rollout deleted this member's pod early, the replacement could not be scheduled and would stall it.
+    # Only a Ready pod can be kept for last, so a member that is down from the start keeps its label until its kick.
     if not state.kept:
         return False
     if not contains(change.find_ready(state), node):
