@@ -163,7 +163,8 @@ LEADERS_LISTED = SafetyRule(
     apply="Transfers leadership before each step and at each poll.",
     guide=_SAME_TRANSFERS,
     script="Transfers leadership before and after each restart and kick.",
-    commands="Transfer leadership before the kicks and around each restart.",
+    commands="Transfer leadership before the kicks and around each restart. If the release is known to restart a "
+    "former leader, they print STOP after 16 attempts, because the next restart could cost quorum.",
 )
 KICK_QUORUM = SafetyRule(
     "KICK-QUORUM",

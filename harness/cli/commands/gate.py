@@ -264,8 +264,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     95% of the non-equivalent mutants, which is usual without a baseline.
 
     Exit codes: 0 passed within the time budget, 1 failed (a failed run, an unreadable line, or worse than BASE),
-    2 invalid input, 7 too few runs for a verdict or for --at-least, or a change to the cluster was not simulated,
-    130 interrupted.
+    2 invalid input, 7 inconclusive (too few runs for a verdict or for --at-least, no effective fault, a failure that
+    did not repeat, or a change to the cluster that was not simulated), 130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     if context.params["lists_cluster_files"]:

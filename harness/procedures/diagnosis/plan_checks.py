@@ -499,7 +499,7 @@ def check_restart_quorum(view: ClusterView, members_after: int, accept_stall: bo
     """Check that a rolling restart keeps quorum (Q-ROLL). With fewer than three members, each restart stalls writes."""
     if members_after >= 3:
         return [Check("Q-ROLL", OK, f"each restart leaves {members_after - 1} of {members_after} members running")]
-    seen = f"changing NODE_IPS restarts every pod of a {members_after}-member cluster"
+    seen = f"changing NODE_IPS restarts every pod, and leaves a {members_after}-member cluster"
     why = "each restart loses quorum, so writes stop for about a minute in total"
     if accept_stall:
         return [Check("Q-ROLL", WARN, seen, why)]
