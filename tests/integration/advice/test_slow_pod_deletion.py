@@ -55,7 +55,7 @@ def watch_deletions_per_resume(lab: Lab) -> list[set[str]]:
 def test_plan_replaces_one_pod_per_resume_if_pod_deletion_is_slow(
     method: str, verb: str, member_count: int, tmp_path: Path
 ) -> None:
-    spec = ClusterSpec(spares=1, versions=Versions((1, 27), "v1.14.25", "3.1"))
+    spec = ClusterSpec(spares=1, versions=Versions((1, 27), "v1.14.25", "3.5"))
     lab = Lab(spec, build_schedule_with_slow_deletions(), since=0.0)
     lab.sleep(40.0)
     _, old_node, _, spare = spec.node_names()
