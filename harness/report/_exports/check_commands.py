@@ -67,18 +67,27 @@ def _format_patterns(texts: Iterable[str]) -> str:
     return " ".join(f"-e {word(text)}" for text in texts)
 
 
+def _format_node_patterns(nodes: Sequence[str]) -> str:
+    return " ".join(f"-e {shlex.quote(f' {clean(node)} ')}" for node in nodes)
+
+
 def _select_nodes(nodes: Sequence[str]) -> str:
     """Return a command that selects the rows of ``kubectl get pod -o wide`` that have one of ``nodes``."""
-    return "grep -F " + " ".join(f"-e {shlex.quote(f' {clean(node)} ')}" for node in nodes)
+    return f"grep -F {_format_node_patterns(nodes)}"
 
 
-def _in_pods_on(view: ClusterView, nodes: Sequence[str], command: str, *, is_ready: bool = False) -> str:
-    """Return a pipeline that runs ``command`` for each running pod on ``nodes``, with the pod's name in ``$p``.
+def _list_running_pods(view: ClusterView, *, is_ready: bool = False) -> str:
+    """Return a pipeline that prints one row for each running pod.
 
     The table of pods is used, because no field selector excludes a terminating pod.
     """
     state = "' [1-9]/[1-9] +Running '" if is_ready else "' Running '"
-    pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep -E {state}"
+    return f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep -E {state}"
+
+
+def _in_pods_on(view: ClusterView, nodes: Sequence[str], command: str, *, is_ready: bool = False) -> str:
+    """Return a pipeline that runs ``command`` for each running pod on ``nodes``, with the pod's name in ``$p``."""
+    pods = _list_running_pods(view, is_ready=is_ready)
     return f"{pods} | {_select_nodes(nodes)} | while read -r p rest; do {command}; done"
 
 
@@ -178,18 +187,27 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
     return f"{test} && ! {labeled} | grep -vFx {_format_patterns(f'node/{node}' for node in allowed)}"
 
 
+def _is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+    """Return a test that a server outside ``nodes`` reports that it is the leader of ``database``."""
+    pods = f"{_list_running_pods(view)} | grep -vF {_format_node_patterns(nodes)}"
+    statuses = f"{pods} | while read -r p rest; do {lines.query_status(view, _EACH_POD, database)}; done"
+    return f"{statuses} | grep -c '^Role: leader' | grep -qx 1"
+
+
 def move_leader_off(
     view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str], outdated: Sequence[str] = ()
 ) -> str:
     """Return a command that transfers leadership until the leader of ``database`` is not on one of ``nodes``.
 
     The attempts are limited, because older OVS releases always choose the same successor. Two of the nodes can then
-    pass the leadership back and forth.
+    pass the leadership back and forth. If a transfer cannot stop the leader, a failed request also ends the attempts,
+    because a later transfer is safe.
 
     If a transfer can stop the leader, each attempt first waits for the pods on ``members``. Only one node then
     transfers, and the command waits for the leader checker. These releases choose a random successor, so they get more
     attempts. During the wait, ovn-northd's lock leaves the ``outdated`` nodes, whose pods may not list the successor.
-    The command fails if it needs all attempts, because the leader would then have to move while another member is down.
+    Only a leader on another node ends the attempts early. On a release that is known to be affected, the command fails
+    if it finds no such leader, because leadership would then have to move while another member is down.
     """
     is_leader = f"{lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
     if not can_transfer_stop_leader(view):
@@ -206,17 +224,17 @@ def move_leader_off(
         script = word(_northd_lock.build_northd_script(*_northd_lock.REQUEUE))
         requeue = _in_pods_on(view, outdated, lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
         pause = f"sleep 1; {requeue}; {pause}"
-    loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {from_one_node} | grep . || break; {pause}; done"
+    has_moved = _is_leader_elsewhere(view, nodes, database)
+    loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {has_moved} && break; {from_one_node}; {pause}; done"
     if not is_release_known_to_be_affected(view):
         # So many failed attempts indicate an OVS with a fixed successor, which only the unaffected releases ship.
         # A failure would stop their operators at every retry.
         return loop
     problem = (
-        f"the leader of {database} stays on {' or '.join(nodes)}, so the next restart could cost quorum -> "
-        "run this command again, and check whether the other members lag behind"
+        f"the leader of {database} may still be on {' or '.join(nodes)}, so the next restart could cost quorum -> "
+        "fix any kubectl error above, check whether the other members lag behind, and run this command again"
     )
-    has_attempts_left = f'[ "$try" -lt {_MAX_TRANSFERS} ]'
-    return f"{loop}; {stop_unless(has_attempts_left, LEADERS_LISTED, problem)}"
+    return f"{loop}; {stop_unless(has_moved, LEADERS_LISTED, problem)}"
 
 
 def wait_for_server_stop(view: ClusterView, node: str) -> str:

@@ -1,4 +1,4 @@
-"""Run the printed commands of a removal while leadership only moves between two members that must not have it."""
+"""Run the printed commands of a removal while leadership does not leave the members that must not have it."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ import pytest
 
 from fake_kube import leader_checker
 from fake_raft import elections
-from harness.cluster import DATABASES, Versions, health
+from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import LEADERS_LISTED
 from harness.report._exports import guarded_commands
 from harness.tape import Tape
 from tests.support.truth.answers import evaluate_situation
+from tests.support.truth.console import ExtendedShell, run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import PlanOperator, Stopped, measure_damage
 
@@ -50,6 +51,30 @@ def avoid_last_member(lab, monkeypatch):
         return next(others, None) or choose(state, position)
 
     monkeypatch.setattr(elections, "choose_transfer_target", choose_other)
+
+
+def fail_requests(monkeypatch, is_failing):
+    """Make the kubectl calls that ``is_failing`` selects fail without effect. Return a list that collects all calls."""
+    calls = []
+    run_kubectl = ExtendedShell._kubectl
+
+    async def run_or_fail(shell, call):
+        calls.append(call.words)
+        if is_failing(calls):
+            return call.fail("error dialing backend: connection refused")
+        return await run_kubectl(shell, call)
+
+    monkeypatch.setattr(ExtendedShell, "_kubectl", run_or_fail)
+    return calls
+
+
+def move_nb_leader(lab):
+    """Run the transfer loop against the current leader of nb. Return whether it moved, and whether the loop stopped."""
+    view = lab.view()
+    node, _ = view.leader(Database.NB)
+    result = run_command(lab, guarded_commands.move_leader_off(view, [node], Database.NB))
+    assert (STOP in result.out) is (result.code != 0)
+    return lab.view().leader(Database.NB)[0] != node, result.code != 0
 
 
 @pytest.fixture
@@ -94,6 +119,31 @@ def test_commands_finish_if_operator_repeats_stopped_command_after_lag_ends(lab)
     assert result == ((), "")
     assert [stop.startswith(STOP) for stop in stops] == [True]
     assert [len(health.members(lab.view(), database)) for database in DATABASES] == [2, 2]
+
+
+def test_transfer_loop_stops_if_every_transfer_request_fails(lab, monkeypatch):
+    fail_requests(monkeypatch, lambda calls: "transfer-leadership" in calls[-1])
+    assert move_nb_leader(lab) == (False, True)
+
+
+def test_transfer_loop_passes_if_only_last_attempt_succeeds(lab, monkeypatch):
+    def is_early_transfer(calls):
+        transfers = [words for words in calls if "transfer-leadership" in words and Database.NB.control in words]
+        return "transfer-leadership" in calls[-1] and len(transfers) < 16
+
+    fail_requests(monkeypatch, is_early_transfer)
+    assert move_nb_leader(lab) == (True, False)
+
+
+def test_transfer_loop_moves_leader_whichever_single_request_fails(lab, monkeypatch):
+    failing_number = None
+    calls = fail_requests(monkeypatch, lambda calls: len(calls) == failing_number)
+    assert move_nb_leader(lab) == (True, False)
+    assert calls
+    for failing_number in range(1, len(calls) + 1):
+        calls.clear()
+        has_moved, _ = move_nb_leader(lab)
+        assert has_moved, f"request {failing_number} failed"
 
 
 @pytest.mark.parametrize(
