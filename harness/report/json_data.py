@@ -11,8 +11,10 @@ from typing import Any
 from harness.cluster import ClusterView, DatabaseCopy
 from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
+from harness.procedures.steps import Step
+from harness.report._exports.rollback import find_rollbacks, format_standalone
 from harness.report._switch_text import serialize_restarts
-from harness.report.plan_commands import find_step_location, rollback_commands, step_command_lines
+from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
 from harness.report.wording import compute_safe_points
 
@@ -55,7 +57,7 @@ def plan_data(
     safe, commands, undo = (
         compute_safe_points(plan.steps),
         step_command_lines(plan.steps, view),
-        rollback_commands(plan.steps, view),
+        [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view)],
     )
     forecast = [
         {

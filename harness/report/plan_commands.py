@@ -109,7 +109,7 @@ def find_step_location(step: Step, lines: Iterable[str]) -> str:
 
 
 def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
-    """Return the rollback command of each step. Pods and labels are looked up as in :func:`step_command_lines`."""
+    """Return :meth:`Step.undo` of each step. Pods and labels are looked up as in :func:`step_command_lines`."""
     steps = tuple(steps)
     is_documented = _is_documented_procedure(steps)
 

@@ -12,22 +12,19 @@ from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
-from harness.procedures.steps import (
-    CONTROLLER,
-    Backup,
-    FoundCluster,
-    Kick,
-    Remove,
-    RemoveStale,
-    RestoreBackup,
-    RunCommand,
-    SetEnv,
-    Step,
-)
+from harness.procedures.steps import CONTROLLER, SetEnv
 from harness.rehearsal.durations import estimate_durations, format_minutes
 from harness.report._exports.cluster_identity import ClusterIdentity
+from harness.report._exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
+from harness.report._exports.rollback import (
+    Rollback,
+    describe_lasting_effects,
+    describe_reverse_plan_limits,
+    find_rollbacks,
+    format_reverse_commands,
+)
 from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
-from harness.report.plan_commands import CommandLine, rollback_commands, step_commands
+from harness.report.plan_commands import CommandLine, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.text import check_lines
 from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
@@ -68,8 +65,8 @@ def render_runbook(
     out += ["### Verify the cluster", "", "\n\n".join(identity.describe_check()), ""]
     out += ["```bash", *identity.format_check(), "```", ""]
     out += [plan_marker(plan), ""]
-    commands, undo = step_commands(plan.steps, view), rollback_commands(plan.steps, view)
-    steps = zip(rows, commands, compute_safe_points(plan.steps), undo, strict=True)
+    commands, rollbacks = step_commands(plan.steps, view), find_rollbacks(plan, view)
+    steps = zip(rows, commands, compute_safe_points(plan.steps), rollbacks, strict=True)
     for number, part in enumerate(steps, start=1):
         out += _step_section(number, *part, view)
     if not plan.refusals and (tasks := select_notes(plan.notes, NoteTiming.AFTER)):
@@ -108,7 +105,7 @@ def inline_code(text: str) -> str:
 
 
 def _step_section(
-    number: int, row: StepForecast, lines: tuple[CommandLine, ...], safe: bool, undo: str, view: ClusterView
+    number: int, row: StepForecast, lines: tuple[CommandLine, ...], safe: bool, rollback: Rollback, view: ClusterView
 ) -> list[str]:
     step = row.step
     out = [f"## {number}. {escape_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
@@ -131,27 +128,16 @@ def _step_section(
     during = ", ".join(f"{name} {format_margin(value)}" for name, value in row.during.items())
     out.append(f"- Failures tolerated: {after}" + (f" (during the step: {during})" if during != after else ""))
     out += [] if safe else ["- **Do not stop here.** Continue with the next step immediately."]
-    out += (
-        [f"- Rollback: {inline_code(undo) if undo.startswith('kubectl ') else escape_prose(undo)}"]
-        if undo != Step.undone
-        else []
-    )
+    if rollback.command:
+        out.append(f"- Rollback: {inline_code(rollback.command)}")
+    elif rollback.needs_reverse_plan:
+        out.append(f"- Rollback: {rollback.advice} (see [Rollback](#rollback))")
+    elif rollback.advice:
+        out.append(f"- Rollback: {escape_prose(rollback.advice)}")
     return [*out, ""]
 
 
 # -- Change request: what a review board needs to approve the plan, in at most two printed pages --
-
-_SERVER_ID_LOSS = (
-    "The removed server ID cannot be reused. The node can only rejoin as a new server and copy the data again."
-)
-IRREVERSIBLE_STEPS: dict[type[Step], str] = {
-    Kick: _SERVER_ID_LOSS,
-    Remove: _SERVER_ID_LOSS,
-    RemoveStale: _SERVER_ID_LOSS,
-    FoundCluster: "Data that is not in the source of the new cluster is discarded.",
-    RestoreBackup: "Writes made after the backup remain only in the copy that this plan saves first.",
-}
-"""The irreversible step types, and what each one destroys."""
 
 
 def change_request_sections(
@@ -161,7 +147,7 @@ def change_request_sections(
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
     return {
         "Impact": [*_impact_lines(plan, rows, view, stalls)],
-        "Rollback": format_rollback(plan),
+        "Rollback": _format_runbook_rollback(plan),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
             f"Run `ovnswap check {arguments}` just before the change. It repeats the checks and reports GO or NO-GO.",
@@ -170,27 +156,31 @@ def change_request_sections(
         "Evidence": [
             f"Before: `ovnswap rehearse {arguments}` tests the plan with injected faults.",
             "`ovnswap rehearse FILE` and `ovnswap gate FILE` do the same with the commands of this document.",
-            "After: `ovnswap history RUN --report run.html` records each step, its time and the user who ran it.",
-            "That report also includes each server's status before and after the change, and the backup checksums.",
+            "After: `ovnswap verify` checks the members, their addresses and files, and the pod network.",
+            "The commands of this document leave no run record, so keep the output of your terminal.",
         ],
     }
 
 
 def format_rollback(plan: Plan) -> list[str]:
-    """Return the lines that explain how to undo the plan, and which step cannot be undone."""
-    rollback = ["This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."]
+    """Return the lines that explain how to undo a run of ``ovnswap apply``, and which step cannot be undone."""
+    rollback = "This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."
     if can_roll_back(plan.verb, plan.target.node):
         command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
-        rollback = [f"`{command}` restores the previous membership, regardless of where the run stopped."]
-    steps = [*enumerate(plan.steps, 1)]
-    for number, step in [pair for pair in steps if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
-        rollback += [f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}"]
-    for number, _ in [pair for pair in steps if isinstance(pair[1], Backup)][:1]:
-        rollback += [f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE`."]
-    for number, step in steps:
-        if isinstance(step, RunCommand) and step.cleanup:
-            rollback.append(f"Step {number} is a cleanup step. It must also run if the change is abandoned.")
-    return rollback
+        rollback = f"`{command}` restores the previous membership, regardless of where the run stopped."
+    return [rollback, *describe_lasting_effects(plan)]
+
+
+def _format_runbook_rollback(plan: Plan) -> list[str]:
+    """Return the lines that explain how to undo the runbook's commands. They leave no run record for ``abort``."""
+    lines = ["This plan cannot be rolled back. If it is interrupted, continue with the step at which it stopped."]
+    if commands := format_reverse_commands(plan, "rollback.md"):
+        lines = [
+            "To restore the previous members, follow the rollback of the last step that you started.",
+            f"To run the reverse plan, create it with `{' && '.join(commands)}`, and follow rollback.md.",
+            *describe_reverse_plan_limits(plan),
+        ]
+    return [*lines, *describe_lasting_effects(plan)]
 
 
 def _impact_lines(

@@ -39,8 +39,14 @@ from harness.procedures.steps import (
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report._exports.cluster_identity import ClusterIdentity
+from harness.report._exports.rollback import (
+    Rollback,
+    describe_reverse_plan_limits,
+    find_rollbacks,
+    format_reverse_commands,
+)
 from harness.report._exports.script_preconditions import add_precondition
-from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, rollback_commands, step_commands
+from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
 from harness.report.wording import compute_safe_points, execution_node
@@ -102,6 +108,7 @@ _CHECK_FIRST_STEP = (
 )
 """The lines that reject an argument with which the script would skip every step."""
 _PIN_CALL = 'pin_cluster "$2"'
+_COMMENT_INDENT, _UNDO_INDENT = 2, 6
 _MESSAGE_WIDTH = 72
 """The width of a message whose ``say`` command fits in 80 columns."""
 
@@ -153,10 +160,10 @@ def render_script(
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
     commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))
-    body += _step_lines(rows, commands, rollback_commands(plan.steps, view), durations)
+    body += _step_lines(rows, commands, find_rollbacks(plan, view), durations)
     body += _final_lines(plan)
     text = "\n".join(body)
-    usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "", *_unenforced_rule_lines(plan))]
+    usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "", *_rollback_lines(plan), *_unenforced_rule_lines(plan))]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
 
 
@@ -169,6 +176,26 @@ def _final_lines(plan: Plan) -> Iterator[str]:
             yield f"  say {shlex.quote(line)}"
     yield f"  say 'All {len(plan.steps)} steps are done.'"
     yield "}"
+
+
+def _rollback_lines(plan: Plan) -> Iterator[str]:
+    """Yield the header lines that explain the steps' ``undo`` comments."""
+    if not (commands := format_reverse_commands(plan, "rollback.sh")):
+        return
+    yield "To restore the previous members, follow the undo comment of the last step"
+    yield "that has started. To run the reverse plan:"
+    for command in (*commands, "sh rollback.sh"):
+        yield from wrap_command(command, _COMMENT_INDENT)
+    for limit in describe_reverse_plan_limits(plan):
+        yield from (line.removeprefix("# ") for line in wrap_text(limit, "# ", "# "))
+    yield ""
+
+
+def _undo_lines(rollback: Rollback) -> list[str]:
+    """Return the comment with a step's rollback. A command can be pasted once the ``#`` signs are removed."""
+    if rollback.command:
+        return ["#    undo:", *(f"#{line}" for line in wrap_command(rollback.command, _UNDO_INDENT))]
+    return wrap_text(rollback.advice, "#    undo: ", "#      ") if rollback.advice else []
 
 
 def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:
@@ -231,7 +258,7 @@ def _identity_assignments(plan: Plan, view: ClusterView) -> list[str]:
 
 
 def _step_lines(
-    rows: tuple[StepForecast, ...], commands: tuple[str, ...], undo: tuple[str, ...], durations: Durations
+    rows: tuple[StepForecast, ...], commands: tuple[str, ...], rollbacks: tuple[Rollback, ...], durations: Durations
 ) -> Iterator[str]:
     """Yield the script lines for each phase, followed by a comment and a command for each of its steps."""
     safe = compute_safe_points([row.step for row in rows])
@@ -247,8 +274,7 @@ def _step_lines(
             )
             summary += "" if safe[number - 1] else "; DO NOT STOP AFTER THIS STEP"
             yield from wrap_text(summary, f"# {number}. ", "#    ")
-            if undo[number - 1].startswith("kubectl "):
-                yield from wrap_text(undo[number - 1], "#    undo: ", "#      ")
+            yield from _undo_lines(rollbacks[number - 1])
             yield from wrap_command(f"step {number} {commands[number - 1]}")
         yield ""
 

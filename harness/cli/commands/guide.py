@@ -42,12 +42,14 @@ from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNex
 from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._exports.guarded_commands import move_leader_off
+from harness.report._exports.rollback import find_rollbacks, format_standalone
 from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
 from harness.report.text import check_lines
 from harness.report.wording import format_margin, short_subject
 from harness.runner import Runner
+from harness.runner.runner import procedure_option
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import find_tag
 
@@ -344,6 +346,14 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, 
     return lines
 
 
+def _format_undo(plan: Plan, number: int, view: ClusterView, *, is_recorded: bool) -> str:
+    """Format the rollback of step ``number``. ``abort`` can only roll back a run that is recorded in the cluster."""
+    rollback = find_rollbacks(plan, view)[number - 1]
+    if is_recorded and (rollback.command or rollback.needs_reverse_plan):
+        return f"quit, then run: ovnswap abort --rollback{procedure_option(plan.procedure)}"
+    return format_standalone(plan, rollback)
+
+
 def _format_step(
     plan: Plan, number: int, view: ClusterView, problem: Problem | None, *, holds_lock: bool = False
 ) -> list[str]:
@@ -360,8 +370,8 @@ def _format_step(
         f"  done when: {clean(step.done_when(view))}",
         f"  tolerates: {tolerance} (server failures during this step)",
     ]
-    undo = step.undo(view)
-    lines += [f"  to undo:   {clean(undo)}"] if undo != Step.undone else []
+    if undo := _format_undo(plan, number, view, is_recorded=holds_lock):
+        lines.append(f"  to undo:   {clean(undo)}")
     return [
         *lines,
         *(

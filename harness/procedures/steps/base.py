@@ -92,7 +92,7 @@ class Step:
     line: ClassVar[str] = ""
     """The command, if the step has only one. ``{1.namespace}`` is replaced with the cluster's namespace."""
     undone: ClassVar[str] = "nothing to undo"
-    """Rollback instructions, or the reason why the step cannot be rolled back."""
+    """A note for a plan without a rollback: what the step keeps, or why it cannot be undone."""
     done: ClassVar[str] = ""
     """The condition that an operator must verify before the next step."""
     loads: ClassVar[bool] = False
@@ -172,7 +172,10 @@ class Step:
         return view
 
     def undo(self, view: ClusterView) -> str:
-        """Return rollback instructions, or the reason why the step cannot be rolled back."""
+        """Return the command that undoes only this step, or else :attr:`undone`.
+
+        Whether that command is safe depends on the other steps, which ``report/_exports/rollback.py`` decides.
+        """
         return self.undone.format(self)
 
     def satisfied(self, view: ClusterView) -> bool:

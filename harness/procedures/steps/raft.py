@@ -166,7 +166,9 @@ class Remove(Removal, Goal):
         leader, entry = view.leader(self.database), self.entry(view)
         leader_pods = [pod.name for pod in pods if leader is not None and pod.node == leader[0]]
         others = [pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database)]
-        pod = [*leader_pods, *others, lines.placeholder("LEADER POD")][0]
+        # A predicted view has the original statuses, which lack a member that an earlier step has added.
+        started = [pod.name for pod in pods if pod.ready and (pod.ready_since or 0.0) > view.at]
+        pod = [*leader_pods, *others, *started, lines.placeholder("LEADER POD")][0]
         sid = self._find_reported_id(view, entry) or (entry.sid4 if entry is not None else lines.placeholder("ID"))
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} {word(sid)}"
         status = lines.query_status(view, pod, self.database)

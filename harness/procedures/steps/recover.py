@@ -185,6 +185,9 @@ class FoundCluster(Step):
     safe_point: ClassVar[bool] = False
     heading = "bootstrap {0.database} from the copy on {0.node}"
     done = "{0.database.file} on {0.node} contains a new cluster, and the old file is kept in the same directory"
+    undone = (
+        f"the original file is kept unchanged on {{0.node}} as {{0.directory}}/{{0.database.file}}{LAST_COPY}ID-TIME"
+    )
     on_node = True
     unseen = True
     phase = PlanPhase.RECOVER
@@ -202,12 +205,6 @@ class FoundCluster(Step):
         set_aside = f"for f in {self.database.header}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
         install = " && ".join((create, serve, check, keep_copy, set_aside, f"mv $d/new {file}"))
         return (_convert_on_node(view, self.node, self.directory, install, self.source or file, self.address),)
-
-    def undo(self, view: ClusterView) -> str:
-        return (
-            f"the original file is kept unchanged on {self.node} as "
-            f"{self.directory}/{self.database.file}{LAST_COPY}ID-TIME"
-        )
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if (pod := _find_running_pod(view)) is None:

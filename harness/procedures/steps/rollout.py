@@ -36,7 +36,7 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
-from harness.procedures.steps.documented import Scale, SetEnv
+from harness.procedures.steps.documented import Scale
 from harness.procedures.steps.file_guard import require_intact_files
 from harness.procedures.steps.leadership import (
     SETTLE_TIMEOUT,
@@ -431,6 +431,7 @@ class RollNextPod(Step):
     deadline: ClassVar[float] = 600.0
     loads = True
     heading = "roll pod {0.number} of {0.total}"
+    undone = "no single command is safe, because the old NODE_IPS may lack a member"
     phase = PlanPhase.ROLL
     reads = ("env ovn-central", "labels")
     writes = ("raft nb", "raft sb", "pods ovn-central", "NODE_IPS confirmed", "paused")
@@ -492,22 +493,6 @@ class RollNextPod(Step):
         """Return whether this step deletes the old node's pod, whose replacement cannot be scheduled."""
         is_its = victim is not None and victim.address == self.leaver
         return bool(self.leaver) and (is_its or self.number == self.total)
-
-    def undo(self, view: ClusterView) -> str:
-        """Return rollback instructions.
-
-        A new node that already votes must be removed with a separate plan. Otherwise, restore the old NODE_IPS before
-        resuming the rollout, so that no more pods get the new value.
-        """
-        if self.newcomer:
-            return (
-                "the new node is now a member; remove it with `ovnswap plan remove "
-                f"{word(view.name_at(self.newcomer))}`"
-            )
-        victim = _find_next_victim(view)
-        before = split_list(victim.env.get("NODE_IPS", "")) if victim is not None else ()
-        (revert,) = SetEnv("Deployment", CENTRAL, "NODE_IPS", before).commands(view)
-        return f"{revert} && {lines.rollout_command(view, 'resume', CENTRAL)}" if before else "nothing to undo"
 
     def stage(self, view: ClusterView) -> RolloutStage:
         """Return how far the rollout has come towards replacing ``number`` pods, including the new node's pod."""

@@ -226,6 +226,8 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
     candidates = [] if victim is None or step.newcomer else [victim]
     if candidates and not rollout_order.is_deletion_order_certain(view, candidates[0]):
         candidates += rollout_order.tied_pods(view, candidates[0])
+    # The old node's pod is not meant to return, even if NODE_IPS still lists it.
+    candidates = [pod for pod in candidates if pod.address != step.leaver]
     preparations = [
         *_check_pods_can_return(view, candidates, filter(None, (step.last,))),
         *_mark_next_pod(step, view, stopping),

@@ -75,6 +75,7 @@ def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary
         points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
     points += [
         "`ovnswap abort` and `ovnswap resume` require a run that was started with `ovnswap apply`.",
+        "An exported script or runbook states its own rollback for each step.",
         "The rehearsal did not test the rollback.",
     ]
     return PageSection("Rollback", points=tuple(map(clean, points)))

@@ -129,8 +129,8 @@ class Operators:
         annotations = {f"ovnswap/{key}": value for key, value in notes.items()}
         self.lab.kube.store.patch(*LEASE, {"metadata": {"annotations": annotations}, "spec": spec})
 
-    def killed_at(self, title: str, *arguments: str) -> None:
-        """Run a command and kill it at the start of the first step whose title contains ``title``.
+    def killed_at(self, step: str | int, *arguments: str) -> None:
+        """Run a command and kill it at the start of a step. ``step`` is its number, or a part of its title.
 
         The lock is left behind, as it would be after SIGKILL.
         """
@@ -140,7 +140,8 @@ class Operators:
                 return
 
             def __call__(self, progress: Progress) -> None:
-                if progress.kind == "started" and title in progress.step.title:
+                is_selected = step == progress.number if isinstance(step, int) else step in progress.step.title
+                if progress.kind == "started" and is_selected:
                     raise Killed
 
         with pytest.MonkeyPatch.context() as patch:

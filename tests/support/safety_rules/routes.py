@@ -80,11 +80,11 @@ def run_script(task: Task) -> bool:
     return code == 0
 
 
-def _type_commands(task: Task, commands: Iterable[Command]) -> bool:
+def _type_commands(lab: Lab, commands: Iterable[Command], timeout: float) -> bool:
     for node, command in commands:
-        task.lab.sleep(1.0)  # Entering a command takes time.
+        lab.sleep(1.0)  # Entering a command takes time.
         try:
-            result = run_on_node(task.lab, node, command) if node else run_command(task.lab, command, task.timeout)
+            result = run_on_node(lab, node, command) if node else run_command(lab, command, timeout)
         except Endless:
             return False
         if re.search("(?m)^STOP: ", result.out):
@@ -101,13 +101,20 @@ def read_code_blocks(runbook: str, heading: str) -> list[tuple[str, str]]:
 def run_runbook(task: Task, *, without_rule: str = "") -> bool:
     """Run the code blocks of the Markdown runbook, except those that enforce the rule ``without_rule``."""
     runbook = render_runbook(task.plan, task.plan.forecast(task.view), task.view)
+    return follow_runbook(task.lab, runbook, task.timeout, task.numbers, without_rule=without_rule)
+
+
+def follow_runbook(
+    lab: Lab, runbook: str, timeout: float, numbers: Iterable[int] | None = None, *, without_rule: str = ""
+) -> bool:
+    """Run the steps ``numbers`` of an exported runbook, or else all of its steps."""
     commands = [("", block) for _, block in read_code_blocks(runbook, "Verify the cluster")]
-    for number in task.numbers:
+    for number in re.findall(r"(?m)^## (\d+)\. ", runbook) if numbers is None else numbers:
         for introduction, block in read_code_blocks(runbook, f"{number}. "):
             node = match[1] if (match := re.fullmatch(r"On ([^ ,]+)(?:,.*)?:", introduction)) else ""
             if not (without_rule and introduction.startswith(f"{without_rule}: ")):
                 commands += [(node, line) for line in block.splitlines()]
-    return _type_commands(task, commands)
+    return _type_commands(lab, commands, timeout)
 
 
 def run_guide(task: Task) -> bool:
@@ -122,7 +129,7 @@ def run_guide(task: Task) -> bool:
             elif line.startswith("    "):
                 commands.append((node, line))
         shown.clear()
-        if lab.now() > deadline or not _type_commands(task, commands):
+        if lab.now() > deadline or not _type_commands(lab, commands, task.timeout):
             return "q"
         lab.sleep(5.0)
         return ""

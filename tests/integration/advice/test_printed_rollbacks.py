@@ -1,0 +1,173 @@
+"""Stop a change at each step, and follow the rollback that each route prints there.
+
+Ten minutes later, the cluster must have its previous members and settings, and every acknowledged row. It must have
+kept quorum, except for the restarts that the operator accepted with ``--accept-stall``.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.cli.commands import guide
+from harness.cluster import CENTRAL, Versions
+from harness.cluster.faults import Fault, FaultKind
+from harness.procedures.steps import RollNextPod
+from harness.report._rehearsal.change import build_rollback_section
+from harness.report.plan_markdown import render_runbook
+from harness.report.plan_script import render_script
+from tests.support.operations.operators import Operators
+from tests.support.safety_rules.routes import Task, follow_runbook, run_runbook, run_script
+from tests.support.truth import rollbacks
+from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial
+
+REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 31)
+GROW = Change("add", 1, 23)
+CHANGES = (
+    *(Change("remove", 2, 22), GROW, Change("replace", 1, 34)),  # The only member cannot be removed.
+    *(REMOVE, ADD, REPLACE),
+    *(Change("remove", 5, 27), Change("add", 5, 27), Change("replace", 5, 33)),
+)
+IN_CI = {(REMOVE, 7), (REMOVE, 11), (REPLACE, 20), (GROW, 14)}
+"""One stop for each kind of rollback, and the two at which the old NODE_IPS lacks a member."""
+STOPS = [
+    pytest.param(change, number, id=f"{change}-{number}", marks=[pytest.mark.unsampled] * ((change, number) in IN_CI))
+    for change in CHANGES
+    for number in range(1, change.length + 1)
+]
+OLD_KUBERNETES = Versions((1, 20), "v1.13.15", "3.3.5")
+
+
+def render(trial: Trial, export) -> str:
+    return export(trial.plan, trial.plan.forecast(trial.view), trial.view)
+
+
+def run_steps(trial: Trial, route, first: int, last: int) -> None:
+    directory = trial.directory / f"from-{first}"
+    directory.mkdir()
+    if first <= last:
+        assert route(Task(trial.lab, trial.plan, trial.view, range(first, last + 1), 10 * STEP_TIMEOUT, directory))
+
+
+def roll_back(trial: Trial, route, instruction: Instruction, stopped_at: int) -> list[str]:
+    """Follow ``instruction``, and return the problems that remain."""
+    run_steps(trial, route, stopped_at + 1, instruction.continue_through)
+    rollbacks.follow(trial, instruction)
+    return trial.find_damage() + trial.find_differences()
+
+
+@pytest.mark.parametrize(("change", "number"), STOPS)
+def test_rollback_of_export_and_guide_restores_cluster(change: Change, number: int, tmp_path: Path) -> None:
+    """The exports must agree. ``guide`` decides from the current state, so its rollback gets a run if it differs."""
+    with closing(Trial(change, number, tmp_path)) as trial:
+        assert len(trial.plan.steps) == change.length
+        exported = rollbacks.read_from_runbook(render(trial, render_runbook), number)
+        assert rollbacks.read_from_script(render(trial, render_script), number).as_runbook() == exported
+        run_steps(trial, run_runbook, 1, number - 1)
+        guided = rollbacks.read_from_guide(guide.step_lines(trial.plan, number, trial.lab.view()))
+        assert follow_runbook(trial.lab, render(trial, render_runbook), STEP_TIMEOUT, [number])
+        assert roll_back(trial, run_runbook, exported, number) == []
+    if guided != exported:
+        (tmp_path / "guide").mkdir()
+        with closing(Trial(change, number, tmp_path / "guide")) as trial:
+            run_steps(trial, run_runbook, 1, number)
+            assert roll_back(trial, run_runbook, guided, number) == []
+
+
+@pytest.mark.parametrize(
+    ("change", "number"),
+    [
+        *((REMOVE, number) for number in (7, 9, 13)),
+        *((REPLACE, number) for number in (7, 13, 20)),
+        (ADD, 14),
+        (GROW, 14),
+        (Change("replace", 1, 34), 18),
+        (Change("remove", 5, 27), 9),
+    ],
+    ids=str,
+)
+def test_rollback_of_script_restores_cluster_in_real_shell(change: Change, number: int, tmp_path: Path) -> None:
+    with closing(Trial(change, number, tmp_path)) as trial:
+        run_steps(trial, run_script, 1, number)
+        instruction = rollbacks.read_from_script(render(trial, render_script), number)
+        assert roll_back(trial, run_script, instruction, number) == []
+
+
+def run_ovnswap(operators: Operators, command: str) -> None:
+    program, *arguments = shlex.split(command)
+    assert program == "ovnswap"
+    result = operators.type(*arguments, "--yes", "--no-write-probe")
+    assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize(("change", "number"), STOPS)
+def test_rollback_of_html_report_restores_cluster_after_killed_run(
+    change: Change, number: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with closing(Trial(change, number, tmp_path)) as trial:
+        section = build_rollback_section(trial.plan, trial.view, fault_free=type("Run", (), {"has_failed": False}))
+        (command,) = re.findall(r"`([^`]*)` restores the previous membership", " ".join(section.points))
+        operators = Operators(trial.lab, tmp_path, monkeypatch)
+        operators.killed_at(number, "apply", *trial.request.arguments, "--yes", "--no-write-probe")
+        trial.lab.sleep(rollbacks.READING_SECONDS)
+        run_ovnswap(operators, command)
+        assert trial.find_damage() + trial.find_differences() == []
+
+
+@pytest.mark.parametrize(("change", "number"), [(REMOVE, 4), (REMOVE, 13), (REPLACE, 20), (GROW, 14)], ids=str)
+def test_rollback_of_guide_restores_cluster_after_recorded_run(
+    change: Change, number: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with closing(Trial(change, number, tmp_path)) as trial:
+        screen: list[str] = []
+
+        def answer(*_: object, **_options: object) -> str:
+            current = max(int(found) for found in re.findall(r"(?m)^step (\d+) of ", "\n".join(screen)))
+            return "r" if current <= number else "q"
+
+        monkeypatch.setattr(guide, "print_message", screen.append)
+        monkeypatch.setattr("click.prompt", answer)
+        operators = Operators(trial.lab, tmp_path, monkeypatch)
+        assert operators.type("guide", *trial.request.arguments).exit_code == 0
+        shown = "\n".join(screen).partition(f"step {number} of ")[2]
+        run_ovnswap(operators, re.findall(r"to undo: +quit, then run: (.*)", shown)[0])
+        assert trial.find_damage() + trial.find_differences() == []
+
+
+def find_roll_step(trial: Trial, index: int) -> int:
+    return [number for number, step in enumerate(trial.plan.steps, 1) if isinstance(step, RollNextPod)][index]
+
+
+@pytest.mark.parametrize("change", [REMOVE, REPLACE], ids=str)
+def test_rollback_restores_cluster_without_deletion_costs(change: Change, tmp_path: Path) -> None:
+    with closing(Trial(replace(change, versions=OLD_KUBERNETES), 1, tmp_path)) as trial:
+        number = find_roll_step(trial, 1)
+        run_steps(trial, run_runbook, 1, number)
+        instruction = rollbacks.read_from_runbook(render(trial, render_runbook), number)
+        assert roll_back(trial, run_runbook, instruction, number) == []
+
+
+@pytest.mark.parametrize("change", [ADD, REPLACE], ids=str)
+def test_rollback_restores_cluster_if_new_node_cannot_join(change: Change, tmp_path: Path) -> None:
+    """This is the usual reason for a rollback: the step does not finish."""
+    with closing(Trial(change, 2, tmp_path)) as trial:
+        number, runbook = find_roll_step(trial, 0), render(trial, render_runbook)
+        run_steps(trial, run_runbook, 1, number - 1)
+        assert trial.lab.inject(Fault(FaultKind.DISK_FULL, (trial.plan.new.node,)))
+        assert not follow_runbook(trial.lab, runbook, STEP_TIMEOUT, [number])
+        assert roll_back(trial, run_runbook, rollbacks.read_from_runbook(runbook, number), number) == []
+
+
+def test_check_detects_rollback_that_drops_new_member_from_node_ips(tmp_path: Path) -> None:
+    with closing(Trial(GROW, 1, tmp_path)) as trial:
+        run_steps(trial, run_runbook, 1, 14)
+        workload, (address,) = f"deployment/{CENTRAL} -n kube-system", trial.view.node_ips
+        command = f"kubectl set env {workload} NODE_IPS={address} && kubectl rollout resume {workload}"
+        rollbacks.follow(trial, Instruction(command))
+        assert any("no quorum" in problem for problem in trial.find_damage())
+        assert trial.find_differences()
