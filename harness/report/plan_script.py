@@ -108,7 +108,8 @@ _CHECK_FIRST_STEP = (
 )
 """The lines that reject an argument with which the script would skip every step."""
 _PIN_CALL = 'pin_cluster "$2"'
-_COMMENT_INDENT, _UNDO_INDENT = 2, 6
+_COMMAND_INDENT, _UNDO_INDENT = 4, 7
+"""The columns of the commands in the header and in an ``undo`` comment."""
 _MESSAGE_WIDTH = 72
 """The width of a message whose ``say`` command fits in 80 columns."""
 
@@ -185,7 +186,7 @@ def _rollback_lines(plan: Plan) -> Iterator[str]:
     yield "To restore the previous members, follow the undo comment of the last step"
     yield "that has started. To run the reverse plan:"
     for command in (*commands, "sh rollback.sh"):
-        yield from wrap_command(command, _COMMENT_INDENT)
+        yield from (line[len("# ") :] for line in wrap_command(command, _COMMAND_INDENT))
     for limit in describe_reverse_plan_limits(plan):
         yield from (line.removeprefix("# ") for line in wrap_text(limit, "# ", "# "))
     yield ""
@@ -194,7 +195,7 @@ def _rollback_lines(plan: Plan) -> Iterator[str]:
 def _undo_lines(rollback: Rollback) -> list[str]:
     """Return the comment with a step's rollback. A command can be pasted once the ``#`` signs are removed."""
     if rollback.command:
-        return ["#    undo:", *(f"#{line}" for line in wrap_command(rollback.command, _UNDO_INDENT))]
+        return ["#    undo:", *(f"#{line[1:]}" for line in wrap_command(rollback.command, _UNDO_INDENT))]
     return wrap_text(rollback.advice, "#    undo: ", "#      ") if rollback.advice else []
 
 

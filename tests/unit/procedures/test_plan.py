@@ -34,7 +34,6 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report.plan_commands import rollback_commands
-from tests.support.messages import mentions
 from tests.support.unchecked_steps import build_unchecked_step
 from tests.support.views import healthy, names_of
 
@@ -222,16 +221,9 @@ def test_move_monitor_step_is_added_without_changing_digest() -> None:
     assert guarded.remove(cluster.view(), C).steps[-1] != MoveMonitor(C)
 
 
-def test_rollback_restores_node_ips_before_resuming_rollout() -> None:
-    """If the rollout were resumed first, it would restart another member with the new template."""
+def test_restart_has_no_undo_command() -> None:
+    """The old NODE_IPS may lack a member, whose pod could then not start."""
     view = healthy(3, spares=1).view()
-    removal, replacement = guarded.remove(view, C), guarded.replace(view, C, D)
-    rollbacks = [
-        text
-        for plan in (removal, replacement)
-        for step, text in zip(plan.steps, rollback_commands(plan.steps, view), strict=True)
-        if "roll pod" in step.title
-    ]
-    old = 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5" && kubectl rollout resume'
-    assert [old in text for text in rollbacks] == [True, True, True, False, True, True]
-    assert mentions(rollbacks[3], f"ovnswap plan remove {D}")
+    plan = guarded.replace(view, C, D)
+    undo = zip(plan.steps, rollback_commands(plan.steps, view), strict=True)
+    assert ["kubectl" in text for step, text in undo if "roll pod" in step.title] == [False] * 3

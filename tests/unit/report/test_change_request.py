@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -29,7 +30,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
         "kube-ovn-controller restarts at steps ",
         "New pods wait for it",
         "ovs-ovn: 0 restarts with flow handover, 4 without",
-        "`ovnswap abort --rollback` restores the previous membership",
+        f"ovnswap plan replace kube-ovn-control-plane4 --with {OLD_NODE} cluster.txt -f rollback.md",
         "remove 172.18.0.4 from nb. The removed server ID cannot be reused",
         f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4` just before the change",
     ):
@@ -43,7 +44,7 @@ IRREVERSIBLE = "Point of no return"
 @pytest.mark.slow
 def test_add_plan_can_be_rolled_back_at_any_step(tmp_path: Path) -> None:
     page = change_request(tmp_path, "add", "kube-ovn-control-plane4")
-    assert "`ovnswap abort --rollback`" in page
+    assert "ovnswap plan remove kube-ovn-control-plane4 cluster.txt" in page
     assert IRREVERSIBLE not in page
 
 
@@ -52,8 +53,8 @@ def test_recover_plan_is_marked_irreversible(tmp_path: Path) -> None:
     lost_nodes = [word for node in (OLD_NODE, LOST) for word in ("--gone", node, "--begin", f"node-loss@{node}")]
     assert ovnswap("plan", "recover", *lost_nodes, *SIM, "-f", str(path)).exit_code == 0
     page = path.read_text(encoding="utf-8")
-    assert "`ovnswap resume`" in page
-    assert "`ovnswap abort --rollback`" not in page
+    assert "rollback.md" not in page
+    assert not re.search(r"ovnswap (resume|abort|history)", page), "a runbook leaves no run record"
     assert IRREVERSIBLE in page
 
 

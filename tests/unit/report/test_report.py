@@ -28,7 +28,8 @@ from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations, format_clock, format_minutes
 from harness.report import terminal as tables
 from harness.report import text
-from harness.report.plan_commands import rollback_commands, step_command_lines, step_commands
+from harness.report._exports.rollback import find_rollbacks
+from harness.report.plan_commands import step_command_lines, step_commands
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
 from harness.report.plan_text import assign_phases, format_tolerance, plan_lines
@@ -278,13 +279,11 @@ def test_runbook_has_checkbox_and_code_block_for_every_step(name: str) -> None:
     runbook = render_runbook(plan, plan.forecast(view), view)
     steps = runbook.split("\n## ")[1:]
     assert len(steps) == len(plan.steps)
-    for number, (part, step, undo) in enumerate(
-        zip(steps, plan.steps, rollback_commands(plan.steps, view), strict=True), 1
-    ):
+    for number, (part, step, rollback) in enumerate(zip(steps, plan.steps, find_rollbacks(plan, view), strict=True), 1):
         assert part.startswith(f"{number}. {step.title}\n")
         assert part.count("- [ ] Done when: ") == 1
         assert "- Failures tolerated: nb " in part
-        assert ("- Rollback: " in part) == (undo != "nothing to undo")
+        assert ("- Rollback: " in part) == bool(rollback.command or rollback.advice)
         assert part.count("```bash\n") == len(re.findall(r"(?m)^```$", part)) >= 1
     assert ("pod_on() {" in runbook) == ("$(pod_on " in runbook)
 
