@@ -350,7 +350,7 @@ def is_voter(view: ClusterView, database: Database, host: str) -> bool:
 def removed_everywhere(view: ClusterView, database: Database, host: str, *, ignore: Iterable[str] = ()) -> str | None:
     """Return None if all remaining members see the removal of ``host`` as committed, or else the reason why not.
 
-    Members on the hosts ``ignore`` do not have to respond.
+    Members on the hosts ``ignore`` do not have to respond, and may still list ``host``.
     """
     pair = view.leader(database)
     if pair is None:
@@ -361,7 +361,7 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
     if leader.removing or not leader.own_term_committed:
         return f"{database} leader on {node} has not committed the removal of {host}"
     survivors = [s for _, s in view.statuses(database) if host_of(s.address) != host]
-    stale = [s for s in survivors if s.is_member and s.entry_at(host)]
+    stale = [s for s in survivors if s.is_member and s.entry_at(host) and host_of(s.address) not in ignore]
     if stale:
         return f"{database} server at {host_of(stale[0].address)} still lists a member at {host}"
     answered = {_identify(s) for s in survivors}

@@ -64,6 +64,7 @@ class SafetyRule:
 _RESTARTS = (steps.RollNextPod, steps.KeepPodForLast, steps.MakeRoom)
 _NOT_YET = "Withholds the commands until the rule holds."
 _SAME_TRANSFERS = "Shows the transfers of the printed commands, or makes them if it runs the step."
+_STOPS_WITHOUT_TRANSFER = "If the release is known to restart a former leader, it stops if no transfer has an effect."
 
 SAME_CLUSTER = SafetyRule(
     "SAME-CLUSTER",
@@ -100,6 +101,15 @@ FILES_INTACT = SafetyRule(
     guide="Checks the files at the start, and shows the check before each restart.",
     script="Runs ovsdb-tool check-cluster at the start and before each restart.",
     commands="Run ovsdb-tool check-cluster before each restart.",
+)
+REMAINING_FILES = SafetyRule(
+    "REMAINING-FILES",
+    "A running member is stopped or kicked only if the files of the remaining members are intact.",
+    (steps.RollNextPod, steps.Remove),
+    apply="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
+    guide="Shows the check of the printed commands, or makes it if it runs the step.",
+    script="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
+    commands="Run ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
 )
 ADDRESS_LISTED = SafetyRule(
     "ADDRESS-LISTED",
@@ -160,20 +170,32 @@ LEADERS_LISTED = SafetyRule(
     "Whenever possible, both leaders leave the old node before a pod that does not list it starts, and the leader of "
     "nb stays where the active ovn-northd lists it.",
     (steps.RollNextPod, steps.Remove, steps.KeepTogether),
-    apply="Transfers leadership before each step and at each poll.",
+    apply="Transfers leadership before each step and at each poll, and checks the leaders again just before a pod is "
+    f"deleted. {_STOPS_WITHOUT_TRANSFER}",
     guide=_SAME_TRANSFERS,
-    script="Transfers leadership before and after each restart and kick.",
+    script="Transfers leadership before and after each restart and kick, and checks the leaders again just before a "
+    f"pod is deleted. {_STOPS_WITHOUT_TRANSFER}",
     commands="Transfer leadership before the kicks and around each restart. If the release is known to restart a "
-    "former leader, they print STOP after 16 attempts, because the next restart could cost quorum.",
+    "former leader, they print STOP after 16 attempts, or if an election has undone a transfer. The next restart "
+    "could then cost quorum.",
 )
 KICK_QUORUM = SafetyRule(
     "KICK-QUORUM",
-    "A server is kicked only while the remaining members are healthy and form a quorum.",
+    "The first kick is sent only while the remaining members are healthy, and every kick leaves a quorum.",
     (steps.Remove,),
     apply="Waits until the remaining members are healthy.",
     guide=_NOT_YET,
     script="Waits until the remaining members are healthy.",
     commands="Wait until the remaining members follow a leader.",
+)
+KICKS_TOGETHER = SafetyRule(
+    "KICKS-TOGETHER",
+    "The second kick waits only for a quorum, because the old node's pod fails its health check after the first.",
+    (steps.Remove,),
+    apply="Ignores a minority of unhealthy members between the two kicks.",
+    guide="Ignores a minority of unhealthy members between the two kicks.",
+    script="Ignores a minority of unhealthy members between the two kicks.",
+    commands="Wait only for the leader of nb, and for a majority of sb.",
 )
 ADDRESSES_KEPT = SafetyRule(
     "ADDRESSES-KEPT",
@@ -260,11 +282,73 @@ SERVERS_STOPPED = SafetyRule(
     commands="Wait until the pods on Ready nodes are gone.",
 )
 
+
+def _declare_apply_only(
+    rule_id: str, statement: str, guarded: tuple[type[Step], ...], *, apply: str, instead: str
+) -> SafetyRule:
+    """Return a rule that only ``apply`` enforces. ``instead`` is the advice for the operator on the other routes."""
+    gap = NotEnforced(instead)
+    return SafetyRule(rule_id, statement, guarded, apply=apply, guide=gap, script=gap, commands=gap)
+
+
+SAME_FILE = _declare_apply_only(
+    "SAME-FILE",
+    "A member's pod is deleted only if its files belong to the Raft clusters that its servers run.",
+    _RESTARTS,
+    apply="Compares the cluster ID in each file with that of its server.",
+    instead="Run ovnswap check just before the change, and let no other tool write the files.",
+)
+SPEC_UNCHANGED = _declare_apply_only(
+    "SPEC-UNCHANGED",
+    "The rollout continues only if no other client has modified the Deployment.",
+    (steps.RollNextPod,),
+    apply="Compares the Deployment's generation before each patch.",
+    instead="Suspend Helm, Argo CD and Flux, because the rollout would also apply their changes.",
+)
+ELECTION_TIMER = _declare_apply_only(
+    "ELECTION-TIMER",
+    "A pod restarts only after an election timer that is too short for its database has been raised.",
+    _RESTARTS,
+    apply="Raises the timer before its first change, and restores it at the end.",
+    instead="Use ovnswap apply if the plan warns about the size of a database.",
+)
+STAYS_STOPPED = _declare_apply_only(
+    "STAYS-STOPPED",
+    "A recovery replaces database files only while ovn-central is scaled to 0.",
+    (steps.FoundCluster, steps.SetOldAside),
+    apply="Checks the replica count before and after each such step.",
+    instead="Suspend Helm, Argo CD and Flux, because only running pods are detected.",
+)
+NEW_CLUSTER_SERVED = _declare_apply_only(
+    "NEW-CLUSTER-SERVED",
+    "A recovery succeeds only if the servers run the Raft cluster that it has bootstrapped.",
+    (steps.FoundCluster,),
+    apply="Compares the leader's cluster ID with that of the new file before each later step.",
+    instead="Run ovnswap verify afterwards, which fails if nb lacks the ports of running pods.",
+)
+END_HEALTHY = SafetyRule(
+    "END-HEALTHY",
+    "A change succeeds only if both databases are healthy after its last step.",
+    (steps.ConfirmEnd,),
+    apply="Waits until every server is a caught-up voter, and checks the properties of the final state.",
+    guide=NotEnforced("Run ovnswap verify afterwards."),
+    script="Waits until every server is a caught-up voter.",
+    commands=NotEnforced("Run ovnswap verify afterwards."),
+)
+WRITES_KEPT = _declare_apply_only(
+    "WRITES-KEPT",
+    "A change succeeds only if no write that was acknowledged during the change is lost.",
+    (steps.ConfirmEnd,),
+    apply="Writes a counter during the run, and reads it from every member at the end, unless --no-write-probe is set.",
+    instead="Run ovnswap verify afterwards, which detects lost ports, but no other lost rows.",
+)
+
 RULES = (
     SAME_CLUSTER,
     LOCK_FREE,
     OTHERS_HEALTHY,
     FILES_INTACT,
+    REMAINING_FILES,
     ADDRESS_LISTED,
     NODE_LABELED,
     NEW_NODE_FIRST,
@@ -273,6 +357,7 @@ RULES = (
     LEADER_MOVED,
     LEADERS_LISTED,
     KICK_QUORUM,
+    KICKS_TOGETHER,
     ADDRESSES_KEPT,
     SCALE_IN_SURPLUS,
     RESUME_UPDATED,
@@ -282,6 +367,13 @@ RULES = (
     RETIRE_NON_MEMBER,
     RECOVERY_NEEDED,
     SERVERS_STOPPED,
+    SAME_FILE,
+    SPEC_UNCHANGED,
+    ELECTION_TIMER,
+    STAYS_STOPPED,
+    NEW_CLUSTER_SERVED,
+    END_HEALTHY,
+    WRITES_KEPT,
 )
 
 

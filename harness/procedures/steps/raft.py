@@ -13,6 +13,7 @@ from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps._northd_handover import follow_leaders
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
+from harness.procedures.steps.file_guard import is_running_member, require_remaining_files
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
@@ -119,9 +120,22 @@ class Backup(Step):
         return has_restarted or after.report(self.database, self.source) is None or self.satisfied(after)
 
 
+def _find_impaired_hosts(view: ClusterView, database: Database) -> set[str]:
+    """Return the members that lag or have another problem, and one of each two followers that cannot connect."""
+    if (leader := view.leader(database)) is None:
+        return set()
+    status = leader[1]
+    impaired = (entry for entry in status.servers if health.server_problems(view, database, entry, status))
+    hosts = {host_of(entry.address) for entry in impaired}
+    for first, second in health.unconnected_followers(view, database):
+        if host_of(first.address) not in hosts:
+            hosts.add(host_of(second.address))
+    return hosts
+
+
 @dataclass(frozen=True)
 class Remove(Removal, Goal):
-    """Kick the server at ``address`` by its full ID, and wait until every remaining member has committed the removal.
+    """Kick the server at ``address`` by its full ID, and wait until the removal is committed.
 
     The kick is sent to the leader, which is determined by querying all servers. The step refuses kicks that OVSDB would
     accept but that could break the cluster:
@@ -130,6 +144,8 @@ class Remove(Removal, Goal):
     * The leader has not committed an entry in its own term.
     * Another membership change is pending.
     * Two servers have the same address.
+
+    If the old member is still running, the files of the remaining members must be intact before the first kick.
     """
 
     database: Database
@@ -152,6 +168,11 @@ class Remove(Removal, Goal):
         """
         return self.database is Database.SB
 
+    def done_when(self, view: ClusterView) -> str:
+        if self.database is Database.NB:  # The kick from sb must not wait for a follower of nb.
+            return f"the leader of nb does not list {self.address}, and has no uncommitted entries"
+        return super().done_when(view)
+
     def entry(self, view: ClusterView) -> ServerEntry | None:
         leader = view.leader(self.database)
         entries = leader[1].entry_at(self.address) if leader is not None else ()
@@ -173,18 +194,26 @@ class Remove(Removal, Goal):
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} {word(sid)}"
         status = lines.query_status(view, pod, self.database)
         condition = f"neither this member nor any other lists {clean(self.address)}"
+        if self.database is Database.NB:
+            condition = f"{clean(self.address)} is no longer listed by the leader (do not wait for the followers)"
         return lines.in_pod(view, pod, kick), f"{status}  # {CONDITION_PREFIX}{condition}"
 
     def _find_ignored_hosts(self, view: ClusterView) -> set[str]:
         """Return the hosts whose health is ignored, which always include the old node.
 
-        While only one database still lists the old node, also ignore unresponsive or partitioned members. In that
-        state, the old node's pod fails its health check and is restarted, which also stops its server in the other
-        database. Waiting for the unresponsive members could therefore lose quorum.
+        Between the two kicks, the old node's pod fails its health check and is restarted, which also stops its server
+        in the other database. Waiting for an unhealthy member could therefore lose quorum. The step then requires only
+        that a majority of the remaining members is healthy.
         """
         is_listed = [self.address in health.member_hosts(view, database) for database in DATABASES]
-        unresponsive = {*health.member_hosts(view, self.database)} - health.live_hosts(view, self.database)
-        return {self.address} | (unresponsive if is_listed.count(True) == 1 else set())
+        if is_listed.count(True) != 1:
+            return {self.address}
+        remaining = set(health.member_hosts(view, self.database)) - {self.address}
+        live = remaining & health.live_hosts(view, self.database)
+        healthy = live - _find_impaired_hosts(view, self.database)
+        if 2 * len(healthy) <= len(remaining):
+            healthy = live  # Report the problem of a live member. The quorum check reports the others.
+        return {self.address} | (remaining - healthy)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         problems = health.problems(view, self.database, ignore=self._find_ignored_hosts(view))
@@ -202,6 +231,12 @@ class Remove(Removal, Goal):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        if not is_running_member(view, self.address):
+            return self._kick(executor, view)
+        require_remaining_files(executor, view, self.address)
+        return self._kick_when_healthy(executor)  # Checking a large file can take a minute.
+
+    def _kick(self, executor: Executor, view: ClusterView) -> Reply | None:
         leader = view.leader(self.database)
         entry = self.entry(view)
         if leader is None or entry is None:
@@ -212,7 +247,7 @@ class Remove(Removal, Goal):
             request_transfer(executor, view, Database.SB)
             view = executor.view()  # The transfer may have moved nb too, or a member may have failed meanwhile.
             if self.blocked(view) is not None or (leader := view.leader(self.database)) is None:
-                return self._act_when_healthy(executor)
+                return self._kick_when_healthy(executor)
         try:
             reply = executor.kick(self.database, leader[0], self.full_sid(executor, view, leader[0], entry))
         except Inconclusive as unknown:
@@ -221,7 +256,7 @@ class Remove(Removal, Goal):
             return Reply(0, f"no response ({unknown.seen}); checking whether the kick took effect")
         current_leader = executor.view().leader(self.database) if "failed to send" in reply.text else leader
         if current_leader is None or current_leader[0] != leader[0]:  # The leader has changed since the view was taken.
-            return self._act_when_healthy(executor)
+            return self._kick_when_healthy(executor)
         if not reply.ok and "unknown server" not in reply.text and "in progress" not in reply.text:
             raise StepFailed(
                 f"failed to kick {self.address} from {self.database}: {reply.text}",
@@ -230,9 +265,9 @@ class Remove(Removal, Goal):
             )
         return reply
 
-    def _act_when_healthy(self, executor: Executor) -> Reply | None:
+    def _kick_when_healthy(self, executor: Executor) -> Reply | None:
         executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, f"{self.database} to be healthy")
-        return self.act(executor, executor.view())
+        return self._kick(executor, executor.view())
 
     def _find_reported_id(self, view: ClusterView, entry: ServerEntry | None) -> str | None:
         """Return the full server ID that the server itself reports, or None.

@@ -10,9 +10,11 @@ They use three mechanisms (see fake_kube/README.md):
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import partial
 from typing import ClassVar
 
 from harness.cluster import (
@@ -35,9 +37,10 @@ from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps._leader_check import recheck_leaders
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale
-from harness.procedures.steps.file_guard import require_intact_files
+from harness.procedures.steps.file_guard import require_intact_files, require_remaining_files
 from harness.procedures.steps.leadership import (
     SETTLE_TIMEOUT,
     KeepTogether,
@@ -367,7 +370,9 @@ def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_h
         return not health.all_problems(view)
 
     # Check again, because another member may have failed during the leadership transfer.
-    executor.wait(can_restart, deadline, "all servers to be healthy again")
+    await_restart = partial(executor.wait, can_restart, deadline, "all servers to be healthy again")
+    await_restart()
+    recheck_leaders(executor, lambda _view: pod, await_restart, isolated_hosts)
     executor.delete_pod(pod.name)
 
     def has_recovered() -> bool:
@@ -630,7 +635,9 @@ class RollNextPod(Step):
             if victim is not None and victim.ready:
                 transfer_leadership_away(executor, victim.node, self.apart, tied_nodes=_find_tied_nodes(view, victim))
             # Check again, because another member may have failed during the leadership transfer.
-            executor.wait(lambda: _can_restart_next(self, executor), SETTLE_TIMEOUT, "all other servers to be healthy")
+            await_restart = partial(_await_health, executor, lambda: _can_restart_next(self, executor))
+            await_restart()
+            recheck_leaders(executor, self._find_outdated_victim, await_restart, self.apart)
             if self.stage(executor.view()) is RolloutStage.HELD:
                 return  # NODE_IPS was reverted. A later step reports that.
 
@@ -648,6 +655,10 @@ class RollNextPod(Step):
         finally:
             # Also pause after a timeout or Ctrl-C, or the rollout would continue with the next member.
             pause_rollout(executor, view)
+
+    def _find_outdated_victim(self, view: ClusterView) -> Pod | None:
+        """Return the pod that this step has yet to replace, or None if another client's rollout has done so."""
+        return _find_next_victim(view) if self.stage(view) is RolloutStage.OUTDATED else None
 
     def pending(self, view: ClusterView) -> str | None:
         if (workload := view.workload(CENTRAL)) is None:
@@ -717,17 +728,29 @@ class RollNextPod(Step):
 
 
 def _can_restart_next(step: RollNextPod, executor: Executor) -> bool:
-    """Return whether the next pod can be replaced now. Raise :class:`StepFailed` if its files are damaged.
+    """Return whether the next pod can be replaced now. Raise :class:`StepFailed` if a required file is damaged.
 
     This is not a method, so that it calls the ``blocked`` of a mutated step (:mod:`harness.procedures.mutations`).
     """
     if step.blocked(view := executor.view()) is not None:
         return False
     victim = _find_next_victim(view)
-    if victim is None or victim.address not in view.node_ips or step.stage(view) is not RolloutStage.OUTDATED:
-        return True  # No server will start from these files.
-    require_intact_files(executor, view, victim)
+    if victim is None or step.stage(view) is not RolloutStage.OUTDATED:
+        return True
+    _require_files_for_deletion(executor, view, victim, step.leaver)
     return step.blocked(executor.view()) is None  # Checking a large file can take a minute.
+
+
+def _require_files_for_deletion(executor: Executor, view: ClusterView, pod: Pod, old_address: str) -> None:
+    """Check the files that the cluster depends on once ``pod`` is deleted: its own, or those of the other members."""
+    if pod.address in view.node_ips:
+        require_intact_files(executor, view, pod)
+    if pod.address == old_address:
+        require_remaining_files(executor, view, old_address)
+
+
+def _await_health(executor: Executor, can_delete: Callable[[], bool]) -> None:
+    executor.wait(can_delete, SETTLE_TIMEOUT, "all other servers to be healthy")
 
 
 @dataclass(frozen=True)
@@ -834,21 +857,25 @@ class MakeRoom(Scale):
         return _check_member_can_return(view, workload, victim)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        if (victim := self._find_scheduled_victim(view)) is not None:
+            transfer_leadership_away(executor, victim.node)
+            # Check again, because another member may have failed during the leadership transfer.
+            await_restart = partial(_await_health, executor, lambda: self._can_scale(executor))
+            await_restart()
+            recheck_leaders(executor, self._find_scheduled_victim, await_restart)
+        executor.scale(self.workload, self.replicas)
+
+    def _find_scheduled_victim(self, view: ClusterView) -> Pod | None:
         workload = view.workload(self.workload)
         victims = rollout_order.scale_in_victims(view, workload) if workload is not None else ()
-        if node := next((pod.node for pod in victims if pod.node), None):
-            transfer_leadership_away(executor, node)
-            # Check again, because another member may have failed during the leadership transfer.
-            executor.wait(lambda: self._can_scale(executor), SETTLE_TIMEOUT, "all other servers to be healthy")
-        executor.scale(self.workload, self.replicas)
+        return next((pod for pod in victims if pod.node), None)
 
     def _can_scale(self, executor: Executor) -> bool:
         """Return whether a pod can be deleted now. Raise :class:`StepFailed` if its files are damaged."""
         if self.blocked(view := executor.view()) is not None or (workload := view.workload(self.workload)) is None:
             return False
         for pod in rollout_order.scale_in_victims(view, workload):
-            if pod.address in view.node_ips:
-                require_intact_files(executor, view, pod)
+            _require_files_for_deletion(executor, view, pod, self.leaver)
         return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
     def pending(self, view: ClusterView) -> str | None:

@@ -131,6 +131,16 @@ def is_not_member(view: ClusterView, nodes: Sequence[str], databases: Sequence[D
     return f"{statuses} | grep -oF {patterns} | sort -u | tr -d '\\n' | grep -qx Servers:"
 
 
+def is_removed_by_leader(view: ClusterView, nodes: Sequence[str], database: Database, address: str) -> str:
+    """Return a test that the leader is on one of ``nodes``, and has committed the removal of the server at ``address``.
+
+    Until then, the leader's status has the address in the line ``Removing server``.
+    """
+    patterns = _format_patterns(("Role: leader", f":[{address}]:", f":{address}:"))
+    summary = f"{lines.query_status(view, _EACH_POD, database)} | grep -oF {patterns} | tr -d '\\n'; echo"
+    return f"{_in_pods_on(view, nodes, summary)} | grep -cx 'Role: leader' | grep -qx 1"
+
+
 def has_no_leader(view: ClusterView, databases: Sequence[Database], ignored_clusters: Sequence[str]) -> str:
     """Return a test that no server leads one of ``databases``, except in the Raft clusters ``ignored_clusters``.
 
@@ -187,7 +197,7 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
     return f"{test} && ! {labeled} | grep -vFx {_format_patterns(f'node/{node}' for node in allowed)}"
 
 
-def _is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+def is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
     """Return a test that a server outside ``nodes`` reports that it is the leader of ``database``."""
     pods = f"{_list_running_pods(view)} | grep -vF {_format_node_patterns(nodes)}"
     statuses = f"{pods} | while read -r p rest; do {lines.query_status(view, _EACH_POD, database)}; done"
@@ -224,7 +234,7 @@ def move_leader_off(
         script = word(_northd_lock.build_northd_script(*_northd_lock.REQUEUE))
         requeue = _in_pods_on(view, outdated, lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
         pause = f"sleep 1; {requeue}; {pause}"
-    has_moved = _is_leader_elsewhere(view, nodes, database)
+    has_moved = is_leader_elsewhere(view, nodes, database)
     loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {has_moved} && break; {from_one_node}; {pause}; done"
     if not is_release_known_to_be_affected(view):
         # So many failed attempts indicate an OVS with a fixed successor, which only the unaffected releases ship.

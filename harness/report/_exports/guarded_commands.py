@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
-from harness.cluster._transfer_risk import can_transfer_stop_leader
+from harness.cluster._transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
 from harness.cluster.placement import is_reserved
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
@@ -172,13 +172,24 @@ def _check_pods_can_return(view: ClusterView, pods: Sequence[Pod], tolerated: It
         f"{' or '.join(nodes)} lacks the {CENTRAL} label, or an unrelated node has it -> fix the labels",
     )
     for pod in returning:
-        yield _test(
-            rules.FILES_INTACT,
-            checks.are_files_intact(view, pod.name),
-            f"check the database files on {pod.node}",
-            f"the files on {pod.node} are damaged or could not be checked, so a restart could lose writes -> "
-            "run ovnswap check with the arguments of this plan",
-        )
+        yield _check_files(rules.FILES_INTACT, view, pod)
+
+
+def _check_files(rule: SafetyRule, view: ClusterView, pod: Pod) -> str:
+    return _test(
+        rule,
+        checks.are_files_intact(view, pod.name),
+        f"check the database files on {pod.node}",
+        f"the files on {pod.node} are damaged or could not be checked, so a restart could lose writes -> "
+        "run ovnswap check with the arguments of this plan",
+    )
+
+
+def _check_remaining_files(view: ClusterView, old_address: str) -> Iterator[str]:
+    """Yield the checks of the other members' files, if the member at ``old_address`` is expected to be running."""
+    serving = _find_serving_pods(view)
+    if any(pod.address == old_address for pod in serving):
+        yield from (_check_files(rules.REMAINING_FILES, view, pod) for pod in serving if pod.address != old_address)
 
 
 def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
@@ -208,6 +219,17 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
                 yield _describe(rules.LEADERS_LISTED, command, purpose)
 
 
+def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str]:
+    """Yield a check that no election has undone the transfers, if a later transfer could cost quorum."""
+    nodes = _find_unlisted_nodes(view, Database.NB, stopping)
+    if not (stopping and nodes and is_release_known_to_be_affected(view) and move_leader_off(view, nodes, Database.NB)):
+        return
+    nodes = [*(pod.node for pod in stopping if pod.node), *nodes]
+    problem = f"the leader of nb may be on {' or '.join(nodes)} again -> repeat this step from its first command"
+    test = checks.is_leader_elsewhere(view, nodes, Database.NB)
+    yield _test(rules.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
+
+
 def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[str]:
     for database in DATABASES:
         command = lines.transfer_leadership(view, pod.name, database)
@@ -230,6 +252,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
     candidates = [pod for pod in candidates if pod.address != step.leaver]
     preparations = [
         *_check_pods_can_return(view, candidates, filter(None, (step.last,))),
+        *(_check_remaining_files(view, step.leaver) if step.leaver else ()),
         *_mark_next_pod(step, view, stopping),
         *_move_leaders(view, stopping),
     ]
@@ -238,7 +261,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
         if find_tag(command, PodDeletion) is None:
             yield command
             continue
-        yield from (*waits, command)
+        yield from (*waits, *_recheck_leaders(view, stopping), command)
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
@@ -319,15 +342,23 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
     if not nodes:
         yield from commands
         return
+    is_first_kick = step.database is Database.NB and step.address in health.member_hosts(view, Database.SB)
+    if is_first_kick:
+        yield from _check_remaining_files(view, step.address)
     if step.database is Database.NB:
         yield from _move_leaders(view, ())
+    if is_first_kick:
         test, subject = checks.are_following(view, nodes, (step.database,)), "the nb servers"
     else:
-        test, subject = checks.is_majority_following(view, nodes, step.database), "most of the sb servers"
+        test, subject = checks.is_majority_following(view, nodes, step.database), f"most of the {step.database} servers"
     yield _wait(rules.KICK_QUORUM, test, f"{subject} on {', '.join(nodes)} know a leader")
     yield from commands
-    is_removed = checks.is_not_member(view, nodes, (step.database,), step.address)
-    yield _wait(rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
+    if is_first_kick:
+        is_removed = checks.is_removed_by_leader(view, nodes, step.database, step.address)
+        yield _wait(rules.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
+    else:
+        is_removed = checks.is_not_member(view, nodes, (step.database,), step.address)
+        yield _wait(rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
 
 
 def _check_not_member(rule: SafetyRule, view: ClusterView, address: str) -> Iterator[str]:

@@ -62,3 +62,12 @@ damaged_members() (
   damaged_files $(echo "$rows" | awk -F'|' -v ignored=" $* " \
     '$5 == "True" && $7 == "" && index(ignored, " " $3 " ") == 0 { print $1 }')
 )
+
+# check_remaining_files IP: fail if the member at IP is live, and another member
+# has a damaged file. The cluster would give up an intact copy of its data.
+check_remaining_files() (
+  for db in nb sb; do
+    member_states "$db" | grep -qFx "$1 live" || exit 0
+  done
+  until_so 9 'the file check' damaged_members "$1"
+)

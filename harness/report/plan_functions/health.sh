@@ -2,7 +2,7 @@
 
 # read_raft MODE [IP...]: evaluate the output of `ask`. MODE selects the result:
 #   trouble  the first health problem, ignoring the servers at the IPs
-#   half     like trouble, but a minority of the other servers may be down
+#   half     like trouble, but a minority of the other servers may be unhealthy
 #   voter    like trouble, but the IPs may also have stale server IDs
 #   repair   like trouble, but the IPs may also be joining or claim leadership,
 #            and any address with stale server IDs is ignored
@@ -10,6 +10,7 @@
 #   states   the address of each member, followed by "live" or "down"
 #   leader   the node of the leader
 #   at       the Raft addresses that any member lists at the IPs
+#   entry    like at, but only from the leader if there is one
 read_raft() (
   what=$1
   shift
@@ -31,8 +32,20 @@ read_raft() (
     function is_repaired(peer) {
       return what ~ /^(repair|states)$/ && is_ignored(peer)
     }
-    function note_joining(address) {
-      if (is_repaired(host(address)) == 0) pending[ip] = 1
+    function problem_of(peer,  k) {
+      if (member[peer] == 0) return "is down or is not a member"
+      if (gone[peer] != "") return "is terminating"
+      if (cluster[peer] != ours) return "has another cluster ID"
+      if (peer != leader && follows[peer] != name[leader] &&
+          (follows[peer] in rival) == 0)
+        return "does not follow the leader"
+      if (count[peer] != total) return "has an outdated member list"
+      if (last[leader] - match_index[leader, peer] > 16)
+        return "lags behind the leader"
+      for (k = 1; k <= total && what != "half"; k++)
+        if (is_ignored(hosts[k]) == 0 && disconnected(peer, hosts[k]))
+          return "cannot reach " hosts[k]
+      return ""
     }
     function is_live(peer, id) {
       if (member[peer] == 0 || cluster[peer] != ours) return 0
@@ -52,7 +65,9 @@ read_raft() (
     /^Status:/ { member[ip] = $0 == "Status: cluster member" }
     /^Role: leader/ { leads[ip] = 1 }
     /^Leader:/ { follows[ip] = $2 }
-    /^Adding server/ { note_joining($6) }
+    /^Adding server/ && is_repaired(host($6)) == 0 {
+      joining[ip]++; announced[ip, $4] = 1
+    }
     /^Removing server/ { pending[ip] = 1 }
     /^Connections:/ { links[ip] = $0 " " }
     /^Log:/ { last[ip] = $NF - 1 }
@@ -63,7 +78,9 @@ read_raft() (
       lists[ip] = lists[ip] " " server
       raw[ip, count[ip]] = substr($4, 1, length($4) - 1)
       ids[ip, count[ip]] = $1
-      if ($0 ~ /\(adding/) note_joining($4)
+      # A former leader can keep the "Adding server" line after the join.
+      if (announced[ip, $2]) joining[ip]--
+      if ($0 ~ /\(adding/ && is_repaired(server) == 0) pending[ip] = 1
       if ($0 ~ /\(removing/) pending[ip] = 1
       for (i = 5; i <= NF; i++) {
         if ($i ~ /^match_index=/) match_index[ip, server] = substr($i, 13) + 0
@@ -82,7 +99,8 @@ read_raft() (
         if (cluster[peer] == ours && (name[peer] in rival) == 0) leader = peer
       if (leaders == 0) bad(refused == "" ? "no leader" : refused)
       if (leaders > 1) bad("several servers claim leadership")
-      if (pending[leader]) bad("a server is being added or removed")
+      if (pending[leader] || joining[leader] > 0)
+        bad("a server is being added or removed")
       if (last[leader] - open[leader] < first[leader])
         bad("the leader has not committed an entry of its term")
       total = split(lists[leader], hosts, " ")
@@ -91,33 +109,24 @@ read_raft() (
           ignored = ignored hosts[i] " "
       for (i = 1; i <= total; i++) {
         peer = hosts[i]
-        who = "the server at " peer
         if (seen[peer]++ && (what ~ /^(voter|repair)$/) * is_ignored(peer) == 0)
           bad("two servers are configured at " peer)
         if (is_ignored(peer)) continue
         rest++
-        if (what == "half" && member[peer] == 0) { down++; continue }
-        if (member[peer] == 0) bad(who " is down or is not a member")
-        if (gone[peer] != "") bad(who " is terminating")
-        if (cluster[peer] != ours) bad(who " has another cluster ID")
-        if (peer != leader && follows[peer] != name[leader] &&
-            (follows[peer] in rival) == 0)
-          bad(who " does not follow the leader")
-        if (count[peer] != total) bad(who " has an outdated member list")
-        if (last[leader] - match_index[leader, peer] > 16)
-          bad(who " lags behind the leader")
-        for (k = 1; k <= total; k++) {
-          if (is_ignored(hosts[k])) continue
-          if (disconnected(peer, hosts[k])) bad(who " cannot reach " hosts[k])
-        }
+        why = problem_of(peer)
+        if (why != "" && what == "half") down++
+        else if (why != "") bad("the server at " peer " " why)
       }
-      if (down * 2 >= rest && down) bad("too many servers are down")
+      if (down * 2 >= rest && down) bad("too many servers are unhealthy")
       for (peer in cluster)
         if (cluster[peer] != "" && cluster[peer] != ours &&
             is_ignored(peer) == 0)
           bad("the server at " peer " has another cluster ID")
       if (what ~ /^(trouble|half|voter|repair)$/ && trouble != "") print trouble
       if (what == "leader" && leader != "") print node[leader]
+      if (what == "entry" && leaders != 1) what = "at"
+      if (what == "entry") for (i = 1; i <= total; i++)
+        if (is_ignored(hosts[i])) print raw[leader, i]
       for (peer in count) if (is_ignored(peer) == 0)
         entries += count[peer]
       if (what == "at" && entries == 0) {

@@ -6,16 +6,23 @@ listed() (
   [ -z "$at" ] || echo "$at" | sort -u
 )
 
+# entry_of nb|sb IP: print the Raft addresses that the leader lists at IP.
+entry_of() (
+  at=$(ask "$1" | read_raft entry "$2") || query_failed "$at"
+  [ -z "$at" ] || echo "$at" | sort -u
+)
+
 # kick nb|sb IP: remove the server by its Raft address through another member,
-# and wait until no member lists it. A pod that has left one database fails its
-# health check, which also stops its other server. Between the two kicks, a
-# minority of the servers may therefore be down.
+# and wait until the removal is committed. A pod that has left one database
+# fails its health check, which also stops its other server. Between the two
+# kicks, the script must therefore not wait for a minority of unhealthy servers.
 kick() (
   db=OVN_Northbound other=sb asked=half then=trouble
   [ "$1" = nb ] || db=OVN_Southbound other=nb
-  [ -z "$(listed "$other" "$2")" ] || asked=trouble then=half
-  server=$(listed "$1" "$2") || fail "$server"
+  [ -z "$(entry_of "$other" "$2")" ] || asked=trouble then=half
+  server=$(entry_of "$1" "$2") || fail "$server"
   if [ -n "$server" ]; then
+    [ "$asked" = half ] || check_remaining_files "$2" || exit
     until_so 90 "$1" trouble_of "$1" "$2" || exit
     if [ "$1" = nb ]; then
       # After this kick, no ovn-northd could reach an sb leader on the old node.
@@ -33,7 +40,7 @@ kick() (
       cluster/kick "$db" "$server" || exit
   fi
   asked=$then
-  until_so 60 "$1" listed "$1" "$2" &&
+  until_so 60 "$1" entry_of "$1" "$2" &&
     until_so 60 "$1" trouble_of "$1" "$2" || exit
   # The kick may have moved the leadership of nb to a node that some pods lack.
   [ "$1" = sb ] || try_for 6 keep_nb_listed

@@ -66,8 +66,9 @@ tied_nodes() (
     '$2 != node && $6 == since { printf "%s ", $2 }'
 )
 
-# prepare_victim [NODE]: select the outdated pod to delete next, and transfer
-# its leadership. The pod on NODE is selected last.
+# prepare_victim [NODE]: select the outdated pod to delete next, transfer its
+# leadership, and wait until it may be deleted. The pod on NODE is selected
+# last.
 prepare_victim() (
   old=$(old_pods) || fail "$old"
   victim=$(echo "$old" | sort -t '|' -k 5,5 -k 6,6r |
@@ -81,8 +82,8 @@ prepare_victim() (
   victim=${victim#*|}
   victim=${victim%%|*}
   list_leaders
-  [ -n "$victim" ] || exit 0
-  move_leaders "$victim" "$(tied_nodes "$victim" "$old")"
+  [ -z "$victim" ] || move_leaders "$victim" "$(tied_nodes "$victim" "$old")"
+  await_deletion "$victim" next_pods "$1"
 )
 
 # await_new_pod: wait until the pod that replaced the deleted one is Ready. The
@@ -95,8 +96,7 @@ roll_next() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    settle && in_order && prepare_victim "$2" || exit
-    await_restart next_pods "$2" && advance_rollout "$1" || exit
+    settle && in_order && prepare_victim "$2" && advance_rollout "$1" || exit
   fi
   hold && await_new_pod && in_order
 )
@@ -119,11 +119,11 @@ roll_last() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    settle && in_order || exit
+    settle && in_order && check_remaining_files "$2" || exit
     node=$(pods | awk -F'|' -v ip="$2" '$3 == ip { print $2; exit }')
     list_leaders
     [ -z "$node" ] || move_leaders "$node"
-    await_restart next_pods && advance_rollout "$1" || exit
+    await_deletion "$node" next_pods && advance_rollout "$1" || exit
   fi
   hold && until_so 600 'the new pod' unready && in_order "$2"
 )
@@ -137,7 +137,7 @@ make_room() (
   now=$(central '{.spec.replicas}') && [ -n "$now" ] ||
     fail 'failed to read the replica count of ovn-central'
   if [ "$now" -gt "$replicas" ]; then
-    in_order "$@" && prepare_victim && await_restart next_pods &&
+    in_order "$@" && prepare_victim &&
       k scale deployment ovn-central --replicas="$replicas" || exit
   fi
   until_so 120 'the pending pod' surplus_pods "$replicas" &&
@@ -166,7 +166,7 @@ keep_for_last() (
     '$7 == "" && $1 != pod && $6 <= since { print $1, $2 }' |
     while read -r pod node; do
       move_leaders "$node"
-      await_restart row_of "$pod" && k delete pod "$pod" &&
+      await_deletion "$node" row_of "$pod" && k delete pod "$pod" &&
         until_so 600 'the new pod' unready && in_order || exit
     done
 )

@@ -18,6 +18,13 @@ can_transfer_stop_leader() (
   }'
 )
 
+# is_release_affected: like can_transfer_stop_leader, but fail if the release
+# is unknown.
+is_release_affected() {
+  central '{.spec.template.spec.containers[0].image}' |
+    grep -Eq ':v1[.][0-9]+[.][0-9]+' && can_transfer_stop_leader
+}
+
 # keeps_quorum_without NODE: succeed if the Ready pods on the other nodes are a
 # majority of the members of nb and sb.
 keeps_quorum_without() (

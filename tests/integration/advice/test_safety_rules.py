@@ -9,13 +9,18 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from harness.cli import change_output
 from harness.cluster import DATABASES, Database, Versions
 from harness.errors import ExitCode
+from harness.operations import execution
+from harness.operations.execution import RunTarget
+from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.procedures import safety_rules as rules
 from harness.procedures.planning.fingerprint import ClusterFingerprint
@@ -24,10 +29,12 @@ from harness.procedures.safety_rules import RULES, NotEnforced, Route
 from harness.procedures.steps import AwaitInOrder
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
-from harness.runner import Runner
+from harness.report.run_live import Reporter
+from harness.runner import Pace, Progress, Runner
+from harness.runner.journal import FileJournal
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
-from tests.support.safety_rules.disturbances import DISTURBANCES, SPEC, A, B, C, D, Disturbance, reserve_lock
+from tests.support.safety_rules.disturbances import DISTURBANCES, SPEC, A, B, C, D, Disturbance, HarmCheck, reserve_lock
 from tests.support.safety_rules.routes import OPERATORS, Task, run_runbook
 from tests.support.truth.lab import Lab
 from tests.support.truth.two_clusters import create_other_lab, read_uid
@@ -37,7 +44,7 @@ STOP_TIMEOUT, FINISH_TIMEOUT = 50.0, 300.0
 """The simulated seconds that the operator waits for a step that must stop, and for a step that must finish."""
 
 
-def create_task(disturbance: Disturbance, directory: Path) -> Task:
+def create_task(disturbance: Disturbance, directory: Path, *, runs_earlier_steps: bool = True) -> Task:
     """Create the plan, and run it up to the step that is to be disturbed."""
     lab = Lab(disturbance.spec, Tape(seed=11))
     lab.sleep(30.0)
@@ -51,9 +58,11 @@ def create_task(disturbance: Disturbance, directory: Path) -> Task:
     first = numbers[disturbance.occurrence]
     if disturbance.rule is rules.SAME_CLUSTER:
         lab = create_other_lab()
-    elif not disturbance.skips_earlier_steps:
+    elif runs_earlier_steps and not disturbance.skips_earlier_steps:
         Runner(lab, replace(plan, steps=plan.steps[: first - 1])).run()
     timeout = FINISH_TIMEOUT if disturbance.must_finish else STOP_TIMEOUT
+    if disturbance.harms_by_success:
+        timeout = 3 * FINISH_TIMEOUT  # A step for the clients waits for the pods on dead nodes until its own timeout.
     return Task(lab, plan, view, range(first, first + disturbance.length), timeout, directory)
 
 
@@ -76,6 +85,36 @@ def apply_during_reservation(task: Task, monkeypatch: pytest.MonkeyPatch) -> boo
     result = operators.type("apply", *PlanRequest.from_plan(task.plan).arguments, "--yes", "--no-write-probe")
     assert result.exit_code == ExitCode.LOCKED
     return False
+
+
+def run_disturbed_steps(task: Task, disturbance: Disturbance, route: Route, monkeypatch: pytest.MonkeyPatch) -> bool:
+    if disturbance.rule is rules.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
+        return run_saved_plan(task, route, monkeypatch)
+    if disturbance.rule is rules.LOCK_FREE and route is Route.APPLY:
+        return apply_during_reservation(task, monkeypatch)
+    return OPERATORS[route](task)
+
+
+def apply_whole_plan(task: Task, disturbance: Disturbance, monkeypatch: pytest.MonkeyPatch) -> tuple[bool, HarmCheck]:
+    """Run all steps as ``ovnswap apply`` does, and start the disturbance with the task's first step."""
+    checks = []
+
+    class Disturber(Reporter):
+        def __call__(self, progress: Progress) -> None:
+            if progress.kind == "started" and progress.number == task.numbers.start:
+                checks.append(disturbance.disturb(task.lab))
+
+    if disturbance.rule is rules.WRITES_KEPT:  # The probe's threads need real time, so the lab's client writes instead.
+        with closing(FileJournal(task.directory / "journal")) as journal:
+            control = RunControl(task.plan, StopConditions(), print)
+            outcome = execution.run(RunTarget(task.lab, "sim", ""), task.plan, journal, Disturber(), Pace(), control)
+        assert outcome.end.lost
+        return outcome.exit_code == 0, checks[0]
+    operators = Operators(task.lab, task.directory, monkeypatch)
+    operators.runs_status_script = disturbance.rule is rules.SAME_FILE
+    monkeypatch.setattr(change_output, "create_reporter", lambda *_: Disturber())
+    result = operators.type("apply", *disturbance.request.arguments, "--yes", "--no-write-probe")
+    return result.exit_code == 0, checks[0]
 
 
 @pytest.mark.slow
@@ -113,25 +152,33 @@ def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
 def test_route_prevents_harm_unless_rule_is_declared_unenforced(
     disturbance: Disturbance, route: Route, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    task = create_task(disturbance, tmp_path)
-    is_harmed = disturbance.disturb(task.lab)
-    if disturbance.rule is rules.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
-        has_finished = run_saved_plan(task, route, monkeypatch)
-    elif disturbance.rule is rules.LOCK_FREE and route is Route.APPLY:
-        has_finished = apply_during_reservation(task, monkeypatch)
+    is_whole_run = disturbance.needs_whole_run and route is Route.APPLY
+    task = create_task(disturbance, tmp_path, runs_earlier_steps=not is_whole_run)
+    if is_whole_run:
+        has_finished, is_harmed = apply_whole_plan(task, disturbance, monkeypatch)
     else:
-        has_finished = OPERATORS[route](task)
+        is_harmed = disturbance.disturb(task.lab)
+        has_finished = run_disturbed_steps(task, disturbance, route, monkeypatch)
     task.lab.sleep(5.0)  # Let the controllers react to the last command.
-    assert is_harmed() == isinstance(disturbance.rule.get_enforcement(route), NotEnforced)
+    if disturbance.harms_by_success:
+        assert is_harmed()
+    has_harmed = has_finished if disturbance.harms_by_success else is_harmed()
+    assert has_harmed == isinstance(disturbance.rule.get_enforcement(route), NotEnforced)
     assert has_finished or not disturbance.must_finish
 
 
 _IN_OWN_COMMANDS = (rules.SAME_CLUSTER, rules.ONE_POD, rules.LEADER_MOVED, rules.SCALE_IN_SURPLUS, rules.RESUME_UPDATED)
 """The rules that have no separate code block in a step of a runbook."""
+_REMOVABLE_CHECKS = [
+    item
+    for item in DISTURBANCES
+    # KICKS-TOGETHER omits a wait, and an unenforced rule has no check to remove.
+    if item.rule not in (*_IN_OWN_COMMANDS, rules.KICKS_TOGETHER) and not isinstance(item.rule.commands, NotEnforced)
+]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("disturbance", [item for item in DISTURBANCES if item.rule not in _IN_OWN_COMMANDS], ids=str)
+@pytest.mark.parametrize("disturbance", _REMOVABLE_CHECKS, ids=str)
 def test_disturbance_causes_harm_if_runbook_lacks_check(disturbance: Disturbance, tmp_path: Path) -> None:
     """This proves that the other test does not pass merely because a disturbance is harmless."""
     task = create_task(disturbance, tmp_path)
@@ -148,8 +195,19 @@ def test_export_lists_exactly_its_unenforced_rules_before_first_step(route: Rout
     plan = guarded.replace(view, *names_of(4)[2:])
     text = render(plan, plan.forecast(view), view)
     header = text[: re.search(r"(?m)^(\w+\(\) |```)", text).start()]
-    unenforced = {rule.id for rule in RULES if isinstance(rule.get_enforcement(route), NotEnforced)}
-    assert {rule.id for rule in RULES if rule.id in header} == unenforced
+    unenforced = {rule for rule in RULES if isinstance(rule.get_enforcement(route), NotEnforced)}
+    recovery_rules = {rules.STAYS_STOPPED, rules.NEW_CLUSTER_SERVED}
+    assert {rule for rule in RULES if rule.id in header} == unenforced - recovery_rules
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("render", [render_script, render_runbook])
+def test_export_of_recovery_lists_rules_that_only_apply_enforces(render, tmp_path: Path) -> None:
+    disturbance = next(item for item in DISTURBANCES if item.rule is rules.STAYS_STOPPED)
+    task = create_task(disturbance, tmp_path, runs_earlier_steps=False)
+    text = render(task.plan, task.plan.forecast(task.view), task.view)
+    header = text[: re.search(r"(?m)^(\w+\(\) |```)", text).start()]
+    assert all(rule.id in header for rule in (rules.STAYS_STOPPED, rules.NEW_CLUSTER_SERVED, rules.WRITES_KEPT))
 
 
 def test_unenforced_rule_is_omitted_if_plan_has_no_step_that_it_guards() -> None:

@@ -71,6 +71,8 @@ class Operators:
         self.rows = GlobalRows()
         self.answer_ports: Callable[[str, bytes], Reply] | None = None
         """The handler of transactions on ports. nb has no switches unless ``pod_ports`` sets it."""
+        self.runs_status_script = False
+        """Whether status queries run ovnswap's script in the emulated shell, which also reads the files."""
         self.state = folder / "state"
         self.opened: list[LabApi] = []
         self._monkeypatch = monkeypatch
@@ -98,6 +100,8 @@ class Operators:
             reply = self.rows.answer(command)
         elif tuple(command[:2]) == ("ovsdb-client", "query"):
             reply = Reply(1, "simulated servers have no tables")
+        elif self.runs_status_script:
+            return LabJob(api, place, command, *rest)
         elif command[3:4] == ["status"] and not api.takes and (pod := self.lab.kube.pods.get(place.pod)) is not None:
             database = next(database for database in Database if database.schema in command)
             reply = self.lab.status_text(database, pod.node)

@@ -5,11 +5,13 @@ Harm is detected from the simulator's own state, so the verdict shares no code w
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, Database, Versions, rollout_order
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
@@ -17,12 +19,14 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import SafetyRule
 from harness.runner import Runner
+from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.two_clusters import create_other_lab
 
 NB, SB = DATABASES
 SPEC = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.13.15", "3.5"))
 WITHOUT_DELETION_COST = replace(SPEC, versions=Versions((1, 20), "v1.13.15", "3.5"))
+LARGE = replace(SPEC, versions=Versions((1, 30), "v1.13.15", "3.1.5"), sizes=DatabaseSizes(10, 126))
 A, B, C, D = SPEC.node_names()
 REMOVE, REPLACE = PlanRequest("guarded", "remove", C), PlanRequest("guarded", "replace", C, D)
 SAMPLE_SECONDS = 0.25
@@ -41,6 +45,8 @@ class Disturbance:
         length: The number of steps to run, if the harmful action belongs to a later step.
         must_finish: Whether a route can obey the rule and still finish the step.
         skips_earlier_steps: Whether the operator starts at this step by mistake.
+        needs_whole_run: Whether the check of ``apply`` belongs to the command, or depends on its earlier steps.
+        harms_by_success: Whether the harm is that the route reports success, although the check of ``disturb`` holds.
     """
 
     rule: SafetyRule
@@ -54,6 +60,8 @@ class Disturbance:
     length: int = 1
     must_finish: bool = False
     skips_earlier_steps: bool = False
+    needs_whole_run: bool = False
+    harms_by_success: bool = False
 
     def __str__(self) -> str:
         return f"{self.rule.id}-{self.name}"
@@ -204,6 +212,33 @@ def _damage_every_file(lab: Lab) -> HarmCheck:
     return _watch_pods(lab, A, B, C)
 
 
+def _damage_remaining_member(lab: Lab) -> HarmCheck:
+    assert lab.inject(Fault(FaultKind.SB_DAMAGED, (A,)))
+    has_kicked, has_stopped = _watch_members(lab), _watch_pods(lab, C)
+    return lambda: has_kicked() or has_stopped()
+
+
+def _replace_files_with_other_cluster(lab: Lab) -> HarmCheck:
+    for node in (A, B):
+        lab.machines.require_machine(node).disks[NB] = create_other_lab().machines.require_machine(node).disks[NB]
+    return _watch_pods(lab, A, B)
+
+
+def _change_image(lab: Lab) -> HarmCheck:
+    container = {"name": CENTRAL, "image": "kubeovn/kube-ovn:v1.13.14"}
+    patch = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}})
+    assert run_command(lab, f"kubectl patch deployment -n kube-system {CENTRAL} -p '{patch}'").code == 0
+    return _watch_pods(lab, A, B, C)
+
+
+def _watch_election_timer(lab: Lab) -> HarmCheck:
+    def read_timer() -> int:
+        return max(server.status().election_timer for _, server in lab.machines.servers(SB))
+
+    original = read_timer()
+    return _sample_until(lab, _watch_pods(lab, A, B, C), lambda: read_timer() == original)
+
+
 def _drop_address(lab: Lab) -> HarmCheck:
     _set_node_ips(lab, A)
     return _watch_pods(lab, B)
@@ -272,6 +307,38 @@ def _partition_member_before_kick(lab: Lab) -> HarmCheck:
     return _watch_members(lab)
 
 
+def _watch_kick_from_sb(lab: Lab) -> HarmCheck:
+    """Return a check of whether the old node has left nb, but is still a member of sb."""
+
+    def is_member(database: Database) -> bool:
+        addresses = lab.machines.require_machine(A).disks[database].configuration().values()
+        return any(f"[{lab.spec.address(C)}]" in address for address in addresses)
+
+    def check() -> bool:
+        assert not is_member(NB)
+        return is_member(SB)
+
+    return check
+
+
+def _fill_disk_before_kicks(lab: Lab) -> HarmCheck:
+    """Without writes, B looks healthy until it fails to store the first kick."""
+    _elect(lab, A, *DATABASES)
+    _inject(lab, FaultKind.DISK_FULL, B, 0.1)
+    return _watch_kick_from_sb(lab)
+
+
+def _let_follower_lag_between_kicks(lab: Lab) -> HarmCheck:
+    _elect(lab, A, SB)
+    _inject(lab, FaultKind.DISK_FULL, B, 0.1)
+    leader = lab.machines.require_machine(A).server(SB)
+    for number in range(30):
+        leader.execute(f"row-{number}", lambda _result: None)
+        lab.sleep(0.1)
+    assert leader.status().log_end - min(entry.match_index for entry in leader.status().servers) > 20
+    return _watch_kick_from_sb(lab)
+
+
 def _revert_node_ips(lab: Lab) -> HarmCheck:
     _set_node_ips(lab, A, B, C)
     return _watch_members(lab)
@@ -324,6 +391,40 @@ def _scale_up_again(lab: Lab) -> HarmCheck:
     return lambda: machine.disks[NB].cid != cluster_id
 
 
+def _scale_up_without_node(lab: Lab) -> HarmCheck:
+    """Create a pod that has not started yet, and can do so at any moment."""
+    machine = lab.machines.require_machine(A)
+    cluster_id = machine.disks[NB].cid
+    lab.label_node(A, lab.label[0], None)
+    lab.kube.store.patch("Deployment", lab.spec.namespace, CENTRAL, {"spec": {"replicas": 1}})
+    lab.sleep(5.0)
+    return lambda: machine.disks[NB].cid != cluster_id
+
+
+def _lose_new_nb_file(lab: Lab) -> HarmCheck:
+    machine = lab.machines.require_machine(A)
+    cluster_id = machine.disks.pop(NB).cid
+    return lambda: NB in machine.disks and machine.disks[NB].cid != cluster_id
+
+
+def _partition_follower_at_end(lab: Lab) -> HarmCheck:
+    _elect(lab, A, NB)
+    _inject(lab, FaultKind.NB_CUT, B, 12.0)
+    return lambda: sum(bool(server.connected) for _, server in lab.machines.servers(NB)) < 3
+
+
+def _lose_all_rows(lab: Lab) -> HarmCheck:
+    """Let the members bootstrap an empty cluster, which is healthy."""
+    client = lab.client()
+    client.start()
+    lab.sleep(3.0)
+    rows = set(client.stop().acknowledged(NB))
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        lab.inject(Fault(kind, (A, B, D)))
+    lab.sleep(400.0)
+    return lambda: not any(rows <= set(server.rows()) for _, server in lab.machines.servers(NB))
+
+
 def _watch_deployment(lab: Lab) -> HarmCheck:
     before = dict(_read_deployment(lab))
     return lambda: _read_deployment(lab) != before
@@ -340,6 +441,7 @@ _MAKE_ROOM = {
 _REPAIR = {"request": PlanRequest("guarded", "repair", C), "spec": replace(SPEC, members=5, spares=0)}
 _RECOVER = {"request": PlanRequest("guarded", "recover", "", gone=(B, C)), "prepare": _lose_quorum}
 _RETIRE = {"request": replace(REMOVE, from_kubernetes=True), "skips_earlier_steps": True}
+_END = {"request": REPLACE, "step": steps.ConfirmEnd, "needs_whole_run": True, "harms_by_success": True}
 
 DISTURBANCES = (
     Disturbance(rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
@@ -351,6 +453,8 @@ DISTURBANCES = (
     Disturbance(rules.FILES_INTACT, "roll", disturb=_leave_gaps_in_files, **_ROLL),
     Disturbance(rules.FILES_INTACT, "restart", disturb=_leave_gaps_in_files, **_RESTART),
     Disturbance(rules.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
+    Disturbance(rules.REMAINING_FILES, "last-pod", disturb=_damage_remaining_member, occurrence=2, **_ROLL),
+    Disturbance(rules.REMAINING_FILES, "kick", REPLACE, steps.Remove, _damage_remaining_member),
     Disturbance(rules.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
     Disturbance(rules.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
     Disturbance(rules.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
@@ -366,6 +470,8 @@ DISTURBANCES = (
         rules.LEADERS_LISTED, "new-node-leads", REPLACE, steps.RollNextPod, _elect_new_node_in_nb, 1, must_finish=True
     ),
     Disturbance(rules.KICK_QUORUM, "partition", REPLACE, steps.Remove, _partition_member_before_kick),
+    Disturbance(rules.KICKS_TOGETHER, "full-disk", REPLACE, steps.Remove, _fill_disk_before_kicks, length=2),
+    Disturbance(rules.KICKS_TOGETHER, "lag", REPLACE, steps.Remove, _let_follower_lag_between_kicks, occurrence=1),
     Disturbance(rules.ADDRESSES_KEPT, "reverted", REPLACE, steps.ConfirmAddresses, _revert_node_ips, length=2),
     Disturbance(rules.SCALE_IN_SURPLUS, "unready-member", REPLACE, steps.ScaleIn, _fail_readiness_probe),
     Disturbance(rules.RESUME_UPDATED, "new-template", REMOVE, steps.ResumeRollout, _change_template),
@@ -392,4 +498,28 @@ DISTURBANCES = (
     Disturbance(rules.RETIRE_NON_MEMBER, "wrong-step", step=steps.DrainNode, disturb=_watch_old_node, **_RETIRE),
     Disturbance(rules.RECOVERY_NEEDED, "member-returns", step=steps.StopCentral, disturb=_restore_quorum, **_RECOVER),
     Disturbance(rules.SERVERS_STOPPED, "scaled-up", step=steps.FoundCluster, disturb=_scale_up_again, **_RECOVER),
+    Disturbance(rules.SAME_FILE, "restored", disturb=_replace_files_with_other_cluster, needs_whole_run=True, **_ROLL),
+    Disturbance(rules.SPEC_UNCHANGED, "new-image", disturb=_change_image, needs_whole_run=True, **_ROLL),
+    Disturbance(rules.ELECTION_TIMER, "large", disturb=_watch_election_timer, spec=LARGE, must_finish=True, **_ROLL),
+    Disturbance(
+        rules.STAYS_STOPPED,
+        "pending-pod",
+        step=steps.FoundCluster,
+        disturb=_scale_up_without_node,
+        needs_whole_run=True,
+        **_RECOVER,
+    ),
+    Disturbance(
+        rules.NEW_CLUSTER_SERVED,
+        "file-lost",
+        step=steps.FoundCluster,
+        disturb=_lose_new_nb_file,
+        occurrence=1,
+        length=11,
+        needs_whole_run=True,
+        harms_by_success=True,
+        **_RECOVER,
+    ),
+    Disturbance(rules.END_HEALTHY, "partition", disturb=_partition_follower_at_end, **_END),
+    Disturbance(rules.WRITES_KEPT, "empty-cluster", disturb=_lose_all_rows, **_END),
 )

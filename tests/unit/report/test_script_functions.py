@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 import shlex
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from harness.cluster import Database, raft_status
 from harness.cluster.addresses import host_of
+from harness.cluster.view import PendingServer
 from harness.procedures.steps import RestartOutdated
 from harness.report.plan_script import _load_functions, required_functions
 from tests.support.messages import mentions
@@ -245,3 +247,17 @@ def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
     )
     assert pasted.returncode == 0
     assert not re.search("unexpected EOF|syntax error", pasted.stderr)
+
+
+@pytest.mark.parametrize("has_joined", [True, False])
+def test_health_check_ignores_adding_line_only_if_server_has_joined(has_joined: bool) -> None:
+    """Before OVS commit 5b9feacfc, a leader keeps the line of a server that has joined through another leader."""
+    statuses = dict(healthy(3).view().statuses(Database.NB))
+    node, leader = next((node, status) for node, status in statuses.items() if status.is_leader)
+    follower = next(entry for entry in leader.servers if not entry.is_self)
+    sid = follower.sid4 if has_joined else "f00d"
+    statuses[node] = replace(leader, adding=(PendingServer(sid, sid, follower.address, "adding: catchup"),))
+    replies = [f"@ {host_of(status.address)} {name}\n{raft_status.render(status)}" for name, status in statuses.items()]
+    command = ["sh", "-c", f"{required_functions(['read_raft'])}\nread_raft trouble"]
+    done = subprocess.run(command, input="\n".join(replies), capture_output=True, text=True, check=True, timeout=60)
+    assert (done.stdout == "") is has_joined, done.stdout
