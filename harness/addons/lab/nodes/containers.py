@@ -86,7 +86,9 @@ class Containers:
         if (instance := (name, state.get("restartCount", 0))) not in self._container_files:
             self._container_files[instance] = self.nodes.new_files()
         variables = {
-            variable["name"]: variable["value"] for variable in selected.get("env") or [] if "valueFrom" not in variable
+            variable["name"]: variable.get("value", "")
+            for variable in selected.get("env") or []
+            if "valueFrom" not in variable
         }
         variables |= {"POD_IP": pod["status"].get("podIP", ""), "POD_NAME": name}
         return self._create_shell(machine.name, ProcessFiles(self._container_files[instance], mounts), variables)
