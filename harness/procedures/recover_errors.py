@@ -323,4 +323,6 @@ def _advise_empty_bootstrap(view: ClusterView, missing: Sequence[Database], node
         *(f"on {clean(target.name)}: {restrict_to_node(target.address, rename)}" for target in nodes),
     ]
     commands += SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view)
-    return _number_steps([*commands, *Scale(CENTRAL, len(hosts)).commands(view)])
+    commands += Scale(CENTRAL, len(hosts)).commands(view)
+    # A restore is refused until the new databases have a leader, and that refusal would suggest another recovery.
+    return _number_steps([*commands, lines.rollout_command(view, "status", CENTRAL)])
