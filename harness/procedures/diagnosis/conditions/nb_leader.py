@@ -26,7 +26,7 @@ def detect_unlisted_nb_leader(view: ClusterView, files: Files) -> Iterator[Check
         yield Observation(
             f"the ovn-central pod on {pod.node} cannot start: its NODE_IPS lacks {leader} ({host}), the leader of nb",
             "with OVN_VERSION_COMPATIBILITY set, the start script exits unless it reaches the leader of nb",
-            f"transfer the leadership of nb away from {leader}; ovnswap resume does this for an interrupted run",
+            f"transfer the leadership of nb away from {leader}",
             commands=(lines.transfer_leadership(view, kubectl.pod_on(view, leader), Database.NB),),
             evidence=(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}, {count_noun(pod.restarts, 'restart')}",),
             hosts=(pod.address or "",),
