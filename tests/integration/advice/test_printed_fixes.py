@@ -7,7 +7,7 @@ do not generate. tests/integration/ovsdb/test_printed_commands.py has the comman
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
@@ -16,8 +16,18 @@ from harness.cli import change_output
 from harness.cluster import CENTRAL as CENTRAL_NAME
 from harness.cluster import DATABASES, Database, rollout_order
 from harness.cluster.faults import Fault, FaultKind
-from harness.errors import ExitCode
-from harness.runner import Progress
+from harness.cluster.spec import ClusterSpec
+from harness.errors import ExitCode, StepFailed
+from harness.executor import Reply
+from harness.executors.kube import ovsdb_commands
+from harness.procedures import guarded
+from harness.procedures.plan import Plan
+from harness.procedures.steps import RestartOutdated
+from harness.report.plan_markdown import render_runbook
+from harness.runner import Progress, run
+from harness.tape import Tape
+from tests.support.operations.backend_adapter import connect_kube_executor
+from tests.support.safety_rules.routes import follow_runbook
 from tests.support.truth.environment import CliEnvironment
 from tests.support.truth.lab import Lab
 from tests.support.truth.printed_commands import (
@@ -245,3 +255,52 @@ def test_transfer_lets_pod_start_that_does_not_list_leader_of_nb(
     assert lab.view().central_pod(D).ready
     assert environment.run_cli("resume", *YES).code == ExitCode.USAGE
     assert "ovnswap" not in finding["todo"]
+
+
+def test_finishing_paused_rollout_of_other_client_allows_replacement(environment: CliEnvironment) -> None:
+    lab = environment.lab
+    run_printed(lab, f"kubectl set env {CENTRAL} PROBE_INTERVAL=60000", "sleep 2", f"kubectl rollout pause {CENTRAL}")
+    lab.sleep(120.0)
+    (check,) = (check for check in guarded.replace(lab.view(), C, D).refusals if "rollout status" in check.todo)
+    with assert_no_harm(lab):
+        run_printed(lab, check.todo.partition(": ")[2], "sleep 60")
+        assert_replacement_succeeds(environment)
+
+
+def test_printed_deletion_ends_rollout_that_waits_for_not_ready_node(environment: CliEnvironment) -> None:
+    """A kubelet reports its node as NotReady, while the ovs-ovn pod there stays Ready."""
+    lab, step = environment.lab, RestartOutdated("ovs-ovn")
+    (pod,) = (pod for pod in lab.kube.pods_of("ovs") if pod.node == D)
+    lab.inject(Fault(FaultKind.NODE_DOWN, (D,)))
+    lab.sleep(90.0)
+    lab.kube.set_ready(pod, ready=True)
+    run_printed(lab, "kubectl set env daemonset/ovs-ovn -n kube-system OVN_DB_IPS=172.18.0.5,172.18.0.4,172.18.0.3")
+    with pytest.raises(StepFailed) as failure:
+        step.act(lab, lab.view())
+    run_printed(lab, find_kubectl_command(failure.value.todo))
+    run(lab, Plan("guarded", "replace", None, None, (step,)))
+    assert {pod.env["OVN_DB_IPS"][:10] for pod in lab.view().pods_of("ovs") if pod.active} == {"172.18.0.5"}
+
+
+def test_printed_deletion_restarts_agent_whose_reset_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(Lab(ClusterSpec(), Tape(seed=1))) as lab:
+        executor, before = (
+            connect_kube_executor(lab, tmp_path, monkeypatch),
+            {pod.name for pod in lab.kube.pods_of("ovs")},
+        )
+        broken = min(before)
+        monkeypatch.setattr(ovsdb_commands, "run", lambda _api, place, *_: Reply(int(place.pod == broken), ""))
+        with closing(executor), pytest.raises(StepFailed) as failure:
+            executor.reset_agents()
+        run_printed(lab, find_kubectl_command(failure.value.todo), "sleep 60")
+        after = {pod.name for pod in lab.kube.pods_of("ovs") if pod.ready}
+    assert (before - after, len(after)) == ({broken}, len(before))
+
+
+def test_runbook_retires_node_from_kubernetes(environment: CliEnvironment) -> None:
+    lab, view = environment.lab, environment.lab.view()
+    plan = guarded.retire(view, C, guarded.PlanOptions())
+    with assert_no_harm(lab):
+        assert follow_runbook(lab, render_runbook(plan, plan.forecast(view), view), 600.0)
+    assert lab.kube.store.find("Node", "", C) is None
+    assert (sorted(environment.members()), environment.problems()) == ([A, B], [])

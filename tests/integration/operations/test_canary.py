@@ -8,6 +8,10 @@ from typing import Any
 
 import pytest
 
+from harness.addons.lab.change_log import ChangeLog
+from harness.addons.lab.clock import ScriptClock
+from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
+from harness.addons.lab.shell.interpreter import Streams, read_nothing
 from harness.errors import ExitCode
 from harness.executors.kube.api import ApiRequestError
 from tests.support.cli import error_message
@@ -77,6 +81,24 @@ def test_canary_fails_and_is_deleted_if_response_to_creation_is_lost(
     intercept(monkeypatch, lose)
     code, (check,) = verify(operators)
     assert (code, check["verdict"]) == (ExitCode.FAILED, "refused")
+    assert canary_pods(operators) == []
+
+
+def test_printed_command_deletes_canary_that_verify_could_not_delete(
+    operators: Operators, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request = LabApi.request
+
+    def refuse_deletion(api: LabApi, group: str, method: str, *arguments: Any, **options: Any) -> Any:
+        if method == "delete_namespaced_pod":
+            raise ApiRequestError(503, "unavailable", sent=False)
+        return request(api, group, method, *arguments, **options)
+
+    monkeypatch.setattr(LabApi, "request", refuse_deletion)
+    (warning,) = (check for check in verify(operators)[1] if check["todo"].startswith("kubectl delete"))
+    assert canary_pods(operators)
+    shell = OperatorShell(ChangeLog(operators.lab, ScriptClock(operators.lab)), {}, ("workstation",), "default")
+    assert run_to_completion(shell.shell.run(warning["todo"], Streams(print, print, read_nothing))) == 0
     assert canary_pods(operators) == []
 
 
