@@ -78,7 +78,7 @@ def format_unenforced_rules() -> str:
             if isinstance(how, NotEnforced):
                 routes.setdefault((rule.id, how.reason), []).append(route.value)
     rows = ((rule_id, ", ".join(names), reason) for (rule_id, reason), names in routes.items())
-    return format_table(("ID", "Not enforced by", "Reason"), rows)
+    return format_table(("ID", "Not enforced by", "What to do instead"), rows)
 
 
 def format_commands() -> str:
