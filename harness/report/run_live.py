@@ -14,6 +14,7 @@ from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
+from harness.cluster._runs.symptom import Symptom
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.durations import format_clock, format_minutes
@@ -21,6 +22,7 @@ from harness.report._heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
 from harness.util.quoting import clean
+from harness.util.tagged_text import find_tag
 
 STEPS_BEFORE, STEPS_AFTER = 2, 4
 """The number of steps displayed before and after the current one, chosen to fit a small terminal."""
@@ -50,13 +52,24 @@ def _indented_log(progress: Progress) -> str:
     return "\n    ".join(map(clean, progress.text.split("\n")))
 
 
+def _is_same_problem(earlier: Progress, progress: Progress) -> bool:
+    """Check whether both events wait for the same problem of the same nodes, such as a lag that has only grown."""
+    if not earlier.kind == progress.kind == "waiting":
+        return False
+    symptom = find_tag(progress.text, Symptom)
+    return symptom is not None and bool(symptom.nodes) and symptom == find_tag(earlier.text, Symptom)
+
+
 class PlainReporter(Reporter):
-    """A reporter that prints one line per event, and repeats the current step while there are no events."""
+    """A reporter that prints one line per event, and repeats the current step while it has nothing else to print.
+
+    The repeated line has the latest reason for the wait. Reasons that can change every few seconds appear only there.
+    """
 
     def __init__(self, say: Callable[[str], None]) -> None:
         self._print = say
         self._unfinished: Progress | None = None
-        """The latest event of the current step. It is None between steps, when a prompt may be on the screen."""
+        """The event to repeat. It is None between steps, when a prompt may be on the screen."""
         self._heartbeat = Heartbeat(self._repeat_step)
 
     def __enter__(self) -> PlainReporter:
@@ -67,6 +80,11 @@ class PlainReporter(Reporter):
         self._heartbeat.__exit__()
 
     def __call__(self, progress: Progress) -> None:
+        earlier = self._unfinished
+        if earlier is not None and (progress.kind == "acting" or _is_same_problem(earlier, progress)):
+            # The heartbeat counts its seconds from the last printed event, so keep that event's time.
+            self._unfinished = replace(progress, at=earlier.at)
+            return
         if progress.kind not in ("restarted", "note"):
             self._heartbeat.reset()
             self._unfinished = progress if progress.kind in ("started", "waiting") else None
@@ -151,7 +169,7 @@ class LiveReporter(Reporter):
         if progress.kind == "started":
             self._step_start_time = self._clock()
         self._current = progress.number - 1
-        self._waiting = clean(progress.text) if progress.kind == "waiting" else ""
+        self._waiting = clean(progress.text) if progress.kind in ("waiting", "acting") else ""
         self._states[self._current] = progress.kind if progress.kind in STYLES else "running"
 
     def render(self) -> RenderableType:

@@ -85,7 +85,10 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """An event for observers: ``kind`` is started, waiting, restarted, note, done, skipped or failed.
+    """An event for observers: ``kind`` is started, waiting, acting, restarted, note, done, skipped or failed.
+
+    A ``waiting`` event reports each new reason why the step cannot start or is not complete. An ``acting`` event ends
+    that reason. Its ``text`` is the condition that the step's action waits for, or "" if the action is not waiting.
 
     A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
     by the last lines of the pod's log. A ``note`` reports a change that is not a step, such as a longer election timer.
@@ -134,8 +137,10 @@ class Runner:
     ) -> None:
         # Runbooks and the documented procedure get no leadership transfers, so that a rehearsal reveals their defects.
         protected = not is_run_as_written(plan.procedure)
-        self._executor = StartGuard(executor, self._report_restarts, enabled=protected)
+        self._executor = StartGuard(executor, self._report_restarts, enabled=protected, on_wait=self._report_action)
         self._watched: tuple[int, Step, RestartWatcher] | None = None
+        self._wait_reason = ""
+        """The reason in the latest progress event of the current step."""
         self._plan = plan
         self._journal = journal
         self._watch = watch
@@ -238,6 +243,7 @@ class Runner:
             seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
             raise StoppedSafe(seen, why=why, todo=self._resume_advice())
         started = self._executor.now()
+        self._wait_reason = ""
         self._report_progress("started", number, step)
         view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
         if number == 1 and self._is_guarded_change:
@@ -285,6 +291,7 @@ class Runner:
             self._has_acted |= isinstance(step, RunCommand) or not step.read_only
             if not step.read_only:
                 self._step_in_progress = step
+            self._report_action("")
             with self._executor.acting():
                 reply = step.act(self._executor, view)
             try:
@@ -300,12 +307,15 @@ class Runner:
         """Wait until the step's precondition holds, and return the view that satisfies it."""
         if (problem := step.blocked(view)) is None:
             return view
-        self._report_progress("waiting", number, step, problem.seen)
+        self._report_wait("waiting", number, step, reason=problem.seen)
 
         def ready() -> bool:
             nonlocal view
             remaining = step.blocked(view := self._executor.view())
-            return remaining is None or remaining.fatal
+            if remaining is None or remaining.fatal:
+                return True
+            self._report_wait("waiting", number, step, reason=remaining.seen)
+            return False
 
         with suppress(WaitTimeout):
             self._executor.wait(ready, extend_timeout(PRECONDITION_TIMEOUT, self._database_size), problem.seen)
@@ -328,8 +338,7 @@ class Runner:
             nonlocal last, single_cluster_at
             view = self._executor.view()
             if (waiting := step.pending(view)) is not None:
-                if waiting != last:
-                    self._report_progress("waiting", number, step, waiting)
+                self._report_wait("waiting", number, step, reason=waiting)
                 self._rebuild_guard.check_waiting(step, view, view.at - started)
                 step.tend(self._executor, view)
                 leaders = (pair for db in DATABASES for pair in view.leaders(db) if self._cluster_ids)
@@ -351,6 +360,19 @@ class Runner:
         except WaitTimeout as timeout:
             reason = keep_tags(f"{step.title}: {last}", last) if last else timeout.reason
             raise WaitTimeout(reason, timeout.timeout, is_step=True) from None
+
+    def _report_wait(self, kind: str, number: int, step: Step, *, reason: str) -> None:
+        """Report ``reason``, unless it is still the same."""
+        if reason != self._wait_reason:
+            self._wait_reason = reason
+            self._report_progress(kind, number, step, reason)
+
+    def _report_action(self, condition: str) -> None:
+        """Report the condition that the current step's action waits for, or "" if it is not waiting."""
+        if self._watched is not None:
+            number, step, _ = self._watched
+            # Observers already show the title, which some steps pass as their condition.
+            self._report_wait("acting", number, step, reason="" if condition == step.title else condition)
 
     def _report_restarts(self, view: ClusterView) -> None:
         if self._watched is None:

@@ -30,14 +30,22 @@ class StartGuard(ExecutorWrapper):
 
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
-    never transfers leadership.
+    never transfers leadership. If a step's action has to wait, ``on_wait`` receives the reason, and "" afterwards.
     """
 
-    def __init__(self, inner: Executor, on_poll: Callable[[ClusterView], None], *, enabled: bool) -> None:
+    def __init__(
+        self,
+        inner: Executor,
+        on_poll: Callable[[ClusterView], None],
+        *,
+        enabled: bool,
+        on_wait: Callable[[str], None] = lambda _reason: None,
+    ) -> None:
         super().__init__(cast(LabExecutor, inner))
         self.transfers = 0
         """The number of leadership transfers that the guard has requested."""
         self._on_poll = on_poll
+        self._on_wait = on_wait
         self._enabled = enabled
         self._latest: ClusterView | None = None
         self._kicked: set[Database] = set()
@@ -61,12 +69,18 @@ class StartGuard(ExecutorWrapper):
         def poll() -> T | None:
             self._latest = None
             result = condition()
+            if not result and self._is_step_acting:
+                self._on_wait(reason)
             if not result and (view := self._unused_view()) is not None:
                 self._transfer_if_unlisted(view)
                 self._on_poll(view)
             return result
 
-        return self.inner.wait(poll, timeout, reason)
+        try:
+            return self.inner.wait(poll, timeout, reason)
+        finally:
+            if self._is_step_acting:
+                self._on_wait("")
 
     @contextmanager
     def acting(self) -> Iterator[None]:

@@ -1,0 +1,145 @@
+"""A waiting run shows the reason that applies now, in its events and on the terminal."""
+
+from __future__ import annotations
+
+import io
+from contextlib import closing
+from dataclasses import dataclass
+from types import SimpleNamespace
+
+import pytest
+from rich.console import Console
+
+from harness.cluster import ClusterView, Database, health
+from harness.cluster._runs.symptom import with_symptom
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.executor import Executor
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures import guarded
+from harness.procedures.plan import Plan
+from harness.procedures.steps import Problem, RollNextPod, Step
+from harness.report.run_live import LiveReporter, PlainReporter
+from harness.runner import Progress, run
+from harness.tape import Tape
+from tests.support.stub_executor import StubExecutor
+from tests.support.views import healthy
+
+START = healthy(3).at
+NO_LEADER = with_symptom("nb has no leader", "no leader")
+CONDITION = "the new pod"
+
+
+def describe_lag(entries: int, host: str = "10.0.0.1") -> str:
+    return with_symptom(f"{host} is {entries} entries behind", "lagging", host)
+
+
+@dataclass(frozen=True)
+class Slow(Step):
+    """A step that is blocked by each of ``reasons`` for 10 s. Its action sleeps, waits and sleeps for 10 s each."""
+
+    reasons: tuple[str, ...]
+    heading = "slow step"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return ()
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        index = int(view.at - START) // 10
+        return Problem(self.reasons[index]) if index < len(self.reasons) else None
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.sleep(10)
+        end = executor.now() + 10
+        executor.wait(lambda: executor.now() >= end, 60, CONDITION)
+        executor.sleep(10)
+
+
+def build_plan(*reasons: str) -> Plan:
+    return Plan("guarded", "remove", None, None, (Slow(reasons),))
+
+
+def read_heartbeat(reporter: PlainReporter, lines: list[str]) -> str:
+    """Return the reason in the line that the heartbeat would print now."""
+    reporter._repeat_step(20.0)
+    return lines.pop().partition(": ")[2]
+
+
+def run_with_plain_output(*reasons: str) -> tuple[list[str], list[str]]:
+    """Return the reasons that are printed immediately, and the heartbeat's reason in the middle of each 10 s."""
+    executor, lines, repeated = StubExecutor(healthy(3), still=True), [], []
+    reporter = PlainReporter(lines.append)
+    for index in range(len(reasons) + 3):
+        executor.at(10 * index + 5, lambda: repeated.append(read_heartbeat(reporter, lines)))
+    run(executor, build_plan(*reasons), watch=reporter)
+    return [line.partition(": ")[2] for line in lines if " waiting " in line], repeated
+
+
+def test_each_new_reason_is_printed_once() -> None:
+    reasons = (NO_LEADER, NO_LEADER, "pod a is not Ready", describe_lag(200), describe_lag(200, "10.0.0.2"))
+    printed, repeated = run_with_plain_output(*reasons)
+    assert printed == list(reasons[1:])
+    assert repeated[: len(reasons)] == list(reasons)
+
+
+def test_changing_counter_updates_heartbeat_without_further_lines() -> None:
+    reasons = tuple(map(describe_lag, (900, 700, 500, 300)))
+    printed, repeated = run_with_plain_output(*reasons)
+    assert printed == [reasons[0]]
+    assert repeated[: len(reasons)] == list(reasons)
+
+
+def test_missing_leader_of_other_database_is_printed() -> None:
+    reasons = (NO_LEADER, with_symptom("sb has no leader", "no leader"))
+    assert run_with_plain_output(*reasons)[0] == list(reasons)
+
+
+@pytest.mark.parametrize("reasons", [(), (NO_LEADER,)], ids=["never blocked", "blocked first"])
+def test_heartbeat_shows_only_current_wait_of_action(reasons: tuple[str, ...]) -> None:
+    assert run_with_plain_output(*reasons) == (list(reasons), [*reasons, "", CONDITION, ""])
+
+
+def test_heartbeat_time_continues_across_events_that_print_nothing() -> None:
+    lines: list[str] = []
+    reporter, step = PlainReporter(lines.append), Slow(())
+    reporter(Progress("started", 1, 1, step, at=5.0))
+    reporter(Progress("acting", 1, 1, step, at=20.0, text=CONDITION))
+    reporter._repeat_step(20.0)
+    assert [line.split()[1] for line in lines] == ["5.0", "25.0"]
+
+
+def test_live_display_shows_current_reason() -> None:
+    executor, plan = StubExecutor(healthy(3), still=True), build_plan(NO_LEADER, "pod a is not Ready")
+    status = SimpleNamespace(writes="", members_summary=str, stop_status=str)
+    reporter, shown = LiveReporter(Console(file=io.StringIO()), plan, status, (), ("its goal",), ""), []
+    for seconds in range(5, 50, 10):
+        executor.at(seconds, lambda: shown.append(dict(reporter._footer())["waiting"]))
+    run(executor, plan, watch=reporter)
+    assert shown == [NO_LEADER, "pod a is not Ready", "its goal", CONDITION, "its goal"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("database", list(Database))
+def test_run_names_stopped_node_after_election(database: Database) -> None:
+    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1), Tape(seed=11))) as lab:
+        plan = guarded.add(lab.view(), lab.spec.node_names()[-1])
+        roll = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, RollNextPod)][2]
+        lines, samples = [], []
+        reporter = PlainReporter(lines.append)
+
+        def sample(address: str) -> None:
+            samples.append((address, lines[-1], read_heartbeat(reporter, lines), health.all_problems(lab.view())))
+
+        def watch(progress: Progress) -> None:
+            reporter(progress)
+            if progress.kind == "done" and progress.number == roll - 1:
+                node = lab.view().node(lab.view().leader(database)[0])
+                lab.inject(Fault(FaultKind.NODE_DOWN, (node.name,)))
+                lab.kube.clock.call_later(30, lambda: sample(node.address))
+                lab.kube.clock.call_later(45, lambda: lab.inject(Fault(FaultKind.NODE_UP, (node.name,))))
+
+        run(lab, plan, watch=watch)
+    ((address, last_line, repeated, problems),) = samples
+    assert address in last_line
+    assert address in repeated
+    assert repeated in problems
