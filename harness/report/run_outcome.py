@@ -217,7 +217,7 @@ def end_lines(end: EndCheckResult) -> list[str]:
     if end.unfinished_change is not None:
         lines.append("end:     all members are caught-up voters; addresses and labels were not checked")
     else:
-        lines.append("end:     healthy: all members are caught-up voters; addresses, labels and files match")
+        lines.append("end:     healthy: all members are caught-up voters; addresses and labels match")
         lines += [
             f"except:  {clean(name)} keeps its old OVN_DB_IPS. To update it, see ovnswap explain DRIFT"
             for name in end.deferred

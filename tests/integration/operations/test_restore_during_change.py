@@ -91,7 +91,7 @@ def test_restore_warns_and_succeeds_and_resume_finishes_change(cluster, change, 
     before_steps, summary = output.split("done: restore")
     assert f"warn {CHECK}" in before_steps
     assert "to resume: ovnswap resume" in summary
-    assert "labels and files match" not in summary
+    assert "addresses and labels match" not in summary
     assert cluster.workload.is_restored()
     cluster.workload.change_pod("later")
     assert "LAST-COPY" not in cluster.run("status").output
@@ -180,7 +180,7 @@ def test_restore_checks_all_settings_if_recorded_change_has_no_work_left(cluster
     kill_before(cluster, "confirm addresses", *ADD)
     output = restore(cluster)
     assert CHECK not in output
-    assert "labels and files match" in output
+    assert "addresses and labels match" in output
     run(cluster, "abort", "--rollback", code=ExitCode.USAGE)
     run(cluster, "resume")
     assert_finished(cluster, FINAL_MEMBERS[ADD])
