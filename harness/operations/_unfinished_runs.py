@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from harness.cluster import ClusterView
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.database_copy import FileInspector, with_backups
+from harness.cluster.preflight import OK
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
+from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
 from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import with_inferred_address
+from harness.procedures._custom.pending_steps import PendingSteps
+from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.request import PlanRequest, build_reference_plan
-from harness.runner.runner import can_roll_back, procedure_option
+from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
 
 
 def resume_advice(record: RunRecord) -> str:
@@ -19,8 +24,41 @@ def resume_advice(record: RunRecord) -> str:
     return f"to resume: ovnswap resume{option}{rollback}"
 
 
+def find_changed_nodes(record: RunRecord) -> tuple[str, str]:
+    """Return the names of the node that a membership change removes and of the node that it adds. Either may be ""."""
+    return ("", record.node) if record.verb == PlanVerb.ADD else (record.node, record.spare)
+
+
+def list_member_names(view: ClusterView, database: Database) -> set[str]:
+    """Return the node names of the members. A member without a Node is named by its address."""
+    return {view.name_at(host) for host in health.member_hosts(view, database)}
+
+
+def is_undone(record: RunRecord, view: ClusterView) -> bool:
+    """Check whether nothing of the unfinished membership change ``record`` is in effect.
+
+    A runbook or a printed command that reverses the change does not close the record. Resuming that run would make
+    the whole change again. Health is not required, so that a later failure does not bring the run back.
+    """
+    if record.verb not in MEMBERSHIP_VERBS or PendingSteps.from_record(record).has_work(view):
+        return False
+    old, new = find_changed_nodes(record)
+    for database in DATABASES:
+        members = list_member_names(view, database)
+        if not members or new in members or (old and old not in members):
+            return False
+    central = view.workload(CENTRAL)
+    if central is None or central.paused or has_temporary_min_ready(central):
+        return False
+    if rollout_order.outdated_pods(view, central):
+        return False
+    return [check.verdict for check in check_drift(view)] == [OK]
+
+
 def has_work_left(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
     """Check whether the unfinished run ``record`` may still have steps to run."""
+    if is_undone(record, view):
+        return False
     try:
         view = with_backups(view, [record])
         build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, inspect_files)

@@ -21,7 +21,7 @@ from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
-from harness.operations._unfinished_runs import has_work_left
+from harness.operations._unfinished_runs import has_work_left, is_undone
 from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.procedures._advice.bootstrap import compact_before_start
 from harness.procedures._advice.remedy import Remedy, describe_impasse
@@ -114,6 +114,8 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
+    if is_undone(record, view):
+        return None
     view = with_backups(view, runs)
     if (restore := find_unfinished_restore(view)) is not None:
         return _describe_stopped_restore(restore, view)

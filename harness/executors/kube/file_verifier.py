@@ -63,7 +63,8 @@ class FileVerifier:
         """Return ``view`` with the problems that were found in the files of its servers."""
         if not any(self._results.values()):
             return view
-        reports, symptoms = [], []
+        reports = []
+        symptoms = [symptom for symptom in view.symptoms if symptom.kind is not SymptomKind.UNVERIFIED_FILE]
         for report in view.reports:
             problem = self._results.get(report.status.server_id) if report.status is not None else None
             is_damaged = problem is not None and problem.state is FileState.DAMAGED

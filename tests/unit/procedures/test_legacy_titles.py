@@ -86,7 +86,8 @@ def test_stored_record_identifies_step_that_timed_out(
 ) -> None:
     record = RunRecord("run", "add", SPARE, state=STOPPED, said=f"waited 120 s for {title}: no pod yet")
     monkeypatch.setattr(connection, "read_lock", lambda _executor: (None, (record,)))
-    change = history.unfinished_change(SimpleNamespace(files=lambda _node: None), healthy(3, 1).view())
+    view = healthy(3, 1).label(SPARE).view()  # The run has labeled the node before it waits for a pod.
+    change = history.unfinished_change(SimpleNamespace(files=lambda _node: None), view)
     assert change is not None
     assert change.goes_on is can_resume
 
