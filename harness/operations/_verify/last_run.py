@@ -53,7 +53,7 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
         result = "none of its changes is in effect" if is_undone(last, view) else "it has no steps left"
         return [Check(RUN, WARN, f"{describe_run(last)}: the run did not finish, but {result}", _UNRECORDED)]
     members = _check_members(view, last) if last.verb in MEMBERSHIP_VERBS else []
-    return [*members, *_check_backups(view, last)]
+    return [*members, *_check_backups(last)]
 
 
 def _report_unfinished(record: RunRecord, change: IncompleteChange | None) -> Check:
@@ -101,7 +101,7 @@ def _is_membership_consistent(view: ClusterView) -> bool:
     return all(list(health.member_hosts(view, database)) == listed for database in DATABASES)
 
 
-def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
+def _check_backups(last: RunRecord) -> list[Check]:
     """Check each backup of the run, and report either its problem or the command that restores it."""
     checks = []
     for name in last.backups:
@@ -124,11 +124,7 @@ def _check_backups(view: ClusterView, last: RunRecord) -> list[Check]:
             error = partial.to_error(Path(name))
             checks.append(Check("BACKUP", REFUSED, error.seen, error.why, error.todo))
         else:
-            first = view.node_ips[0] if view.node_ips else "FIRST-OF-NODE_IPS"
-            line = backup_file.restore_command(name, database, view.directory)
-            fallback = (
-                f"if {database} is lost on all nodes, scale {CENTRAL} to 0 and run the following command on {first}"
-            )
+            fallback = f"if {database} is lost on all nodes, first follow the advice of ovnswap plan recover"
             why = f"to restore it: ovnswap apply restore {quote_path(name)}; {fallback}"
-            checks.append(Check("BACKUP", OK, f"{name} loads completely", why, commands=(line,)))
+            checks.append(Check("BACKUP", OK, f"{name} loads completely", why))
     return checks

@@ -141,7 +141,7 @@ def test_verify_passes_after_run_and_fails_after_external_change(operators: Oper
     assert operators.type("apply", *REPLACE, "--yes").exit_code == ExitCode.OK
     verified = operators.type("verify", "-v")
     assert verified.exit_code == ExitCode.OK, verified.output
-    assert re.search(r"cp \S+ovnnb_db\.db\S* /etc/origin/ovn/ovnnb_db\.db", verified.stdout)
+    assert re.search(r"ovnswap apply restore \S+ovnnb_db\.db", verified.stdout)
     operators.lab.label_node(SPARE, "kube-ovn/role", None)
     assert operators.type("verify").exit_code == ExitCode.FAILED
 
