@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
+from harness.cluster._transfer_risk import is_transfer_safe
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
@@ -248,8 +249,9 @@ class Remove(Removal, Goal):
             view = executor.view()  # The transfer may have moved nb too, or a member may have failed meanwhile.
             if self.blocked(view) is not None or (leader := view.leader(self.database)) is None:
                 return self._kick_when_healthy(executor)
+        via = self._select_recipient(view, leader[0])
         try:
-            reply = executor.kick(self.database, leader[0], self.full_sid(executor, view, leader[0], entry))
+            reply = executor.kick(self.database, via, self.full_sid(executor, view, leader[0], entry))
         except Inconclusive as unknown:
             # The kick may have succeeded despite the lost response. pending() checks every remaining member before a
             # retry.
@@ -264,6 +266,17 @@ class Remove(Removal, Goal):
                 todo="run ovnswap status, fix the problems it reports, then rerun this command",
             )
         return reply
+
+    def _select_recipient(self, view: ClusterView, leader: str) -> str:
+        """Return the node whose server receives the kick. This is the ``leader``, unless that could cost quorum.
+
+        A leader that receives its own kick transfers leadership first. The leader checker may then end its container,
+        which cannot restart once it has left a database. If a follower forwards the kick, an election follows instead.
+        """
+        if view.name_at(self.address) != leader or is_transfer_safe(view, (self.address,)):
+            return leader
+        followers = sorted(health.live_hosts(view, self.database) - {self.address})
+        return view.name_at(followers[0]) if followers else leader
 
     def _kick_when_healthy(self, executor: Executor) -> Reply | None:
         executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, f"{self.database} to be healthy")

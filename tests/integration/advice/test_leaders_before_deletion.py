@@ -12,13 +12,14 @@ from pathlib import Path
 
 import pytest
 
+from fake_kube import leader_checker
 from fake_raft.status import CommandReply
 from harness.cluster import CENTRAL, DATABASES, Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import Route
-from harness.procedures.steps import RollNextPod
+from harness.procedures.steps import Remove, RollNextPod
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.safety_rules import routes
@@ -148,3 +149,25 @@ def test_route_continues_if_failed_transfer_only_costs_election(
         elect(task.lab, node, database)  # Whichever pod restarts first runs a leader.
     break_transfers(task.lab, monkeypatch)
     assert OPERATORS[route](task)
+
+
+@pytest.mark.parametrize("route", Route, ids=lambda route: route.name)
+def test_kick_of_one_of_two_members_keeps_sb_if_checker_ends_former_leader(
+    route: Route, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The container of a server that has left nb cannot restart, so it must not exit before the kick from sb."""
+    lab = Lab(ClusterSpec(members=2, versions=Versions((1, 35), "v1.15.21", "3.5.4")), Tape(seed=3))
+    lab.sleep(30.0)
+    for database in DATABASES:
+        elect(lab, OLD, database)
+    lab.sleep(60.0)
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", "remove", OLD, accept_stall=True), view, lab.files)
+    number = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, Remove))
+    Runner(lab, replace(plan, steps=plan.steps[: number - 1])).run()
+    assert find_leader(lab)[0].name == OLD
+    monkeypatch.setattr(leader_checker, "_STALE_FLAG_SECONDS", (0.1,))  # Every transfer falls into a poll.
+    assert OPERATORS[route](Task(lab, plan, view, range(number, number + 2), 900.0, tmp_path))
+    lab.sleep(30.0)
+    machine, server = find_leader(lab, Database.SB)
+    assert (machine.name, len(server.disk.configuration())) == (AFFECTED.node_names()[1], 1)
