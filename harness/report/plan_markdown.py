@@ -147,7 +147,7 @@ def change_request_sections(
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
     return {
         "Impact": [*_impact_lines(plan, rows, view, stalls)],
-        "Rollback": _format_runbook_rollback(plan),
+        "Rollback": _format_runbook_rollback(plan, view),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
             f"Run `ovnswap check {arguments}` just before the change. It repeats the checks and reports GO or NO-GO.",
@@ -171,14 +171,14 @@ def format_rollback(plan: Plan) -> list[str]:
     return [rollback, *describe_lasting_effects(plan)]
 
 
-def _format_runbook_rollback(plan: Plan) -> list[str]:
+def _format_runbook_rollback(plan: Plan, view: ClusterView) -> list[str]:
     """Return the lines that explain how to undo the runbook's commands. They leave no run record for ``abort``."""
     lines = ["This plan cannot be rolled back. If it is interrupted, continue with the step at which it stopped."]
     if commands := format_reverse_commands(plan, "rollback.md"):
         lines = [
             "To restore the previous members, follow the rollback of the last step that you started.",
             f"To run the reverse plan, create it with `{' && '.join(commands)}`, and follow rollback.md.",
-            *describe_reverse_plan_limits(plan),
+            *describe_reverse_plan_limits(plan, view),
         ]
     return [*lines, *describe_lasting_effects(plan)]
 

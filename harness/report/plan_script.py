@@ -164,7 +164,9 @@ def render_script(
     body += _step_lines(rows, commands, find_rollbacks(plan, view), durations)
     body += _final_lines(plan)
     text = "\n".join(body)
-    usage = [f"# {line}".rstrip() for line in ("", *_USAGE, "", *_rollback_lines(plan), *_unenforced_rule_lines(plan))]
+    usage = [
+        f"# {line}".rstrip() for line in ("", *_USAGE, "", *_rollback_lines(plan, view), *_unenforced_rule_lines(plan))
+    ]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
 
 
@@ -179,7 +181,7 @@ def _final_lines(plan: Plan) -> Iterator[str]:
     yield "}"
 
 
-def _rollback_lines(plan: Plan) -> Iterator[str]:
+def _rollback_lines(plan: Plan, view: ClusterView) -> Iterator[str]:
     """Yield the header lines that explain the steps' ``undo`` comments."""
     if not (commands := format_reverse_commands(plan, "rollback.sh")):
         return
@@ -187,7 +189,7 @@ def _rollback_lines(plan: Plan) -> Iterator[str]:
     yield "that has started. To run the reverse plan:"
     for command in (*commands, "sh rollback.sh"):
         yield from (line[len("# ") :] for line in wrap_command(command, _COMMAND_INDENT))
-    for limit in describe_reverse_plan_limits(plan):
+    for limit in describe_reverse_plan_limits(plan, view):
         yield from (line.removeprefix("# ") for line in wrap_text(limit, "# ", "# "))
     yield ""
 

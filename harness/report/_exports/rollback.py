@@ -60,7 +60,7 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
     """Return the rollback of each step. ``view`` is the cluster view that the plan is based on."""
     reversible = _count_reversible_steps(plan)
     commands = _build_undo_commands(plan, view)
-    blocked = _find_steps_without_reverse_plan(plan, view, reversible)
+    refusals = (_find_steps_before_join(plan, view), _find_steps_without_reverse_plan(plan, view, reversible))
     rollbacks, has_changed_cluster = [], False
     for index, step in enumerate(plan.steps):
         has_changed_cluster = has_changed_cluster or _needs_rollback(step)
@@ -70,7 +70,7 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
             rollback = Rollback()
         elif index < len(commands):
             rollback = Rollback(command=commands[index])
-        elif index in blocked:
+        elif blocked := next((indexes for indexes in refusals if index in indexes), None):
             advice = f"continue through step {blocked.stop + 1}, then {_RUN_REVERSE_PLAN}"
             rollback = Rollback(advice=advice, needs_reverse_plan=True)
         else:
@@ -83,16 +83,10 @@ def format_reverse_commands(plan: Plan, export: str) -> tuple[str, ...]:
     """Return the commands that write the reverse plan to the file ``export``, or () if there is no reverse plan."""
     if not _count_reversible_steps(plan):
         return ()
-    request = PlanRequest.from_plan(plan)
-    if request.verb == PlanVerb.REPLACE:
-        reverse = replace(request, node=request.spare, spare=request.node)
-    else:
-        reverse = replace(request, verb=PlanVerb.REMOVE if request.verb == PlanVerb.ADD else PlanVerb.ADD)
-    reverse = replace(reverse, procedure=ProcedureName.GUARDED, from_kubernetes=False, mend=False, at_once=0)
     return (
         "ovnswap collect >collect.sh",
         "sh collect.sh >cluster.txt",
-        f"ovnswap plan {clean(reverse.quoted_arguments)} cluster.txt -f {export}",
+        f"ovnswap plan {_format_reverse_arguments(plan)} cluster.txt -f {export}",
     )
 
 
@@ -103,7 +97,7 @@ def format_standalone(plan: Plan, rollback: Rollback) -> str:
     return rollback.command or rollback.advice
 
 
-def describe_reverse_plan_limits(plan: Plan) -> list[str]:
+def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
     """Return the conditions under which the reverse plan cannot restore the previous members."""
     reversible = _count_reversible_steps(plan)
     if not reversible:
@@ -111,6 +105,12 @@ def describe_reverse_plan_limits(plan: Plan) -> list[str]:
     lines = []
     if plan.old is not None:
         lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.")
+    if before_join := _find_steps_before_join(plan, view):
+        command = f"ovnswap apply {_format_reverse_arguments(plan)} --backend kube --context NAME --allow-cluster UID"
+        lines.append(
+            f"If the new node cannot join in step {before_join.stop + 1}, the reverse plan has to read its files, "
+            f"which a cluster file does not show. In that case, run `{command}`."
+        )
     if reversible < len(plan.steps):
         lines.append(f"There is no rollback from step {reversible + 1} on, because the node then leaves Kubernetes.")
     if plan.procedure != ProcedureName.GUARDED:
@@ -129,6 +129,16 @@ def describe_lasting_effects(plan: Plan) -> list[str]:
         if isinstance(step, steps.RunCommand) and step.cleanup:
             lines.append(f"Step {number} is a cleanup step. It must also run if the change is abandoned.")
     return lines
+
+
+def _format_reverse_arguments(plan: Plan) -> str:
+    request = PlanRequest.from_plan(plan)
+    if request.verb == PlanVerb.REPLACE:
+        reverse = replace(request, node=request.spare, spare=request.node)
+    else:
+        reverse = replace(request, verb=PlanVerb.REMOVE if request.verb == PlanVerb.ADD else PlanVerb.ADD)
+    reverse = replace(reverse, procedure=ProcedureName.GUARDED, from_kubernetes=False, mend=False, at_once=0)
+    return clean(reverse.quoted_arguments)
 
 
 def _needs_rollback(step: Step) -> bool:
@@ -162,6 +172,19 @@ def _find_steps_without_reverse_plan(plan: Plan, view: ClusterView, reversible: 
     if not all(plan.old.address in health.live_hosts(view, database) for database in DATABASES):
         return range(end)
     return range(next((index for index, step in enumerate(plan.steps) if _stops_old_member(step)), end), end)
+
+
+def _find_steps_before_join(plan: Plan, view: ClusterView) -> range:
+    """Return the indexes of the steps after which a single member and a new node are both in NODE_IPS.
+
+    A cluster file then looks as if the member had bootstrapped a second cluster, and the other node had the data.
+    """
+    if plan.procedure != ProcedureName.GUARDED or len(health.all_member_hosts(view)) != 1:
+        return range(0)
+    numbered = [*enumerate(plan.steps)]
+    join = next((index for index, step in numbered if isinstance(step, steps.RollNextPod) and step.newcomer), 0)
+    updates = (index for index, step in numbered if isinstance(step, steps.SetEnv) and step.workload == CENTRAL)
+    return range(next(updates, 0), join)
 
 
 def _stops_old_member(step: Step) -> bool:

@@ -163,6 +163,20 @@ def test_rollback_restores_cluster_if_new_node_cannot_join(change: Change, tmp_p
         assert roll_back(trial, run_runbook, rollbacks.read_from_runbook(runbook, number), number) == []
 
 
+@pytest.mark.parametrize("change", [GROW, Change("replace", 1, 34)], ids=str)
+def test_printed_apply_restores_single_member_if_new_node_cannot_join(
+    change: Change, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with closing(Trial(change, 2, tmp_path)) as trial:
+        number, runbook = find_roll_step(trial, 0), render(trial, render_runbook)
+        run_steps(trial, run_runbook, 1, number - 1)
+        assert trial.lab.inject(Fault(FaultKind.DISK_FULL, (trial.plan.new.node,)))
+        assert not follow_runbook(trial.lab, runbook, STEP_TIMEOUT, [number])
+        (command,) = re.findall(rf"cannot join in step {number},.*`(ovnswap apply .*) --backend kube ", runbook)
+        run_ovnswap(Operators(trial.lab, tmp_path, monkeypatch), command)
+        assert trial.find_damage() + trial.find_differences() == []
+
+
 def test_check_detects_rollback_that_drops_new_member_from_node_ips(tmp_path: Path) -> None:
     with closing(Trial(GROW, 1, tmp_path)) as trial:
         run_steps(trial, run_runbook, 1, 14)
