@@ -14,7 +14,7 @@ from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
 from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
 from harness.addons.pasted.collect import is_cluster_file
-from harness.addons.pasted.file_checks import FileCheck, find_file_checks
+from harness.addons.pasted.file_checks import FileCheck, find_file_checks, find_harmless_lines
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
 from harness.addons.pasted.kube_objects import ParsedObject, as_node, as_pod, check_yaml_size, parse_objects
 from harness.addons.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
@@ -260,8 +260,8 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
     file_checks, symptoms = list(find_file_checks(section, command)), list(find_symptom_lines(section, command))
     facts.file_checks += file_checks
     facts.symptoms += symptoms
-    # These lines get their own findings later, so do not also report them as unexplained signs of a fault.
-    explained = {check.source.line for check in file_checks if check.error}
+    # These lines are harmless or get their own findings, so do not also report them as unexplained signs of a fault.
+    explained = {check.source.line for check in file_checks if check.error} | find_harmless_lines(section)
     explained |= {item.source.line for item in symptoms if item.kind is not SymptomKind.NO_LEADER_LABEL}
     lists_all = not command.lists_some
     for part in split_tables(pods):

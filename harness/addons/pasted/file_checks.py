@@ -10,7 +10,7 @@ from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import Database, Report
-from harness.cluster.file_check import reports_damage, with_file_damage
+from harness.cluster.file_check import NO_RECORDS_MESSAGE, reports_damage, with_file_damage
 from harness.cluster.symptoms import Symptom, SymptomKind
 
 _FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*(?:kube-?)?ovn(?:-db|-data)?/|\./)?ovn([ns]b)_db\.db(?![\w.-])")
@@ -64,6 +64,11 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
         if failures or not re.search(r"[|>]", section.command):
             source, error = failures[0] if failures else (section.source(), "")
             yield FileCheck(source, Database(named[0]), error, False, *place)
+
+
+def find_harmless_lines(section: CommandSection) -> set[int]:
+    """Return the numbers of the lines in which ovsdb-tool reports the normal state of a server that is joining."""
+    return {number for number, line in section.lines() if line.strip() == f"ovsdb-tool: {NO_RECORDS_MESSAGE}"}
 
 
 def find_checked_nodes(checks: Sequence[FileCheck], place: NodeResolver) -> frozenset[str]:

@@ -93,6 +93,11 @@ def test_damaged_file_blocks_changes(command: str, path: str) -> None:
     assert mentions(finding.seen, "ctl-b")
 
 
+def test_empty_log_of_joining_server_is_not_reported() -> None:
+    command = f"$ kubectl exec {PODS['ctl-b']} -- ovsdb-tool check-cluster /etc/ovn/ovnsb_db.db\n"
+    assert list(findings(f"{CLUSTER}{command}ovsdb-tool: all logs are empty\n")) == []
+
+
 def test_damaged_copy_of_file_is_reported_as_unrecognized() -> None:
     text = f"$ ovsdb-tool check-cluster {{0}}\n{GAP}".format("/tmp/b/ovnsb_db.db")
     assert list(findings(CLUSTER + text)) == ["not-understood"]
