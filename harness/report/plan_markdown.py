@@ -15,14 +15,15 @@ from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import CONTROLLER, SetEnv
 from harness.rehearsal.durations import estimate_durations, format_minutes
 from harness.report._exports.cluster_identity import ClusterIdentity
-from harness.report._exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
 from harness.report._exports.rollback import (
+    CLUSTER_OPTIONS,
     Rollback,
     describe_lasting_effects,
     describe_reverse_plan_limits,
     find_rollbacks,
     format_reverse_commands,
 )
+from harness.report._exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
 from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.plan_commands import CommandLine, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
@@ -150,13 +151,14 @@ def change_request_sections(
         "Rollback": _format_runbook_rollback(plan, view),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
-            f"Run `ovnswap check {arguments}` just before the change. It repeats the checks and reports GO or NO-GO.",
+            "In the commands, NAME is your kubeconfig context, and UID is the UID of its kube-system namespace.",
+            f"Run `ovnswap check {arguments} {CLUSTER_OPTIONS}` just before the change. It reports GO or NO-GO.",
             "`ovnswap apply` checks the cluster before each step, and stops if it does not match the plan.",
         ],
         "Evidence": [
-            f"Before: `ovnswap rehearse {arguments}` tests the plan with injected faults.",
+            f"Before: `ovnswap rehearse {arguments} {CLUSTER_OPTIONS}` tests the plan with injected faults.",
             "`ovnswap rehearse FILE` and `ovnswap gate FILE` do the same with the commands of this document.",
-            "After: `ovnswap verify` checks the members, their addresses and files, and the pod network.",
+            "After: `ovnswap verify --context NAME --allow-cluster UID` checks the members, files and pod network.",
             "The commands of this document leave no run record, so keep the output of your terminal.",
         ],
     }

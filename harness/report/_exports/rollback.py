@@ -24,6 +24,9 @@ from harness.report.plan_commands import rollback_commands
 from harness.runner.runner import can_roll_back
 from harness.util.quoting import clean
 
+CLUSTER_OPTIONS = "--backend kube --context NAME --allow-cluster UID"
+"""Without these options, a printed command would use a simulated cluster."""
+
 _SERVER_ID_LOSS = (
     "The removed server ID cannot be reused. The node can only rejoin as a new server and copy the data again."
 )
@@ -106,7 +109,7 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
     if plan.old is not None:
         lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.")
     if before_join := _find_steps_before_join(plan, view):
-        command = f"ovnswap apply {_format_reverse_arguments(plan)} --backend kube --context NAME --allow-cluster UID"
+        command = f"ovnswap apply {_format_reverse_arguments(plan)} {CLUSTER_OPTIONS}"
         lines.append(
             f"If the new node cannot join in step {before_join.stop + 1}, the reverse plan has to read its files, "
             f"which a cluster file does not show. In that case, run `{command}`."
@@ -124,7 +127,7 @@ def describe_lasting_effects(plan: Plan) -> list[str]:
     for number, step in [pair for pair in numbered if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
         lines.append(f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}")
     for number, _ in [pair for pair in numbered if isinstance(pair[1], steps.Backup)][:1]:
-        lines.append(f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE`.")
+        lines.append(f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE {CLUSTER_OPTIONS}`.")
     for number, step in numbered:
         if isinstance(step, steps.RunCommand) and step.cleanup:
             lines.append(f"Step {number} is a cleanup step. It must also run if the change is abandoned.")
