@@ -208,7 +208,7 @@ def _unenforced_rule_lines(plan: Plan) -> Iterator[str]:
         yield f"the safety rules of ovnswap apply, except {SAME_CLUSTER.id} and {LOCK_FREE.id}."
         yield ""
     elif descriptions := describe_unenforced_rules(Route.SCRIPT, plan.steps):
-        yield "Not enforced by this script:"
+        yield "ovnswap apply enforces these rules, but this script does not:"
         for description in descriptions:
             yield from (line.removeprefix("# ") for line in wrap_text(description, "# - ", "#   "))
         yield ""

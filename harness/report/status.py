@@ -211,7 +211,8 @@ def _detect_manual_change(
     )
     return IncompleteChange(
         f"{seen}, but no run is recorded for it",
-        f"make no changes until you know whether another operator is running this plan; if not: {next_step}",
+        "if you are running this plan or its rollback, continue with it now. Otherwise, make no changes until you know "
+        f"whether another operator is running it; if not: {next_step}",
         commands=commands,
         nodes=(remaining.node, remaining.spare) if remaining else tuple(node.name for node in view.nodes),
     )

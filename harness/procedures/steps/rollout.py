@@ -145,6 +145,11 @@ class PauseRollout(Step):
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "hold" if self.workload == CENTRAL else ""
 
+    def done_when(self, view: ClusterView) -> str:
+        # A plan that continues or reverses another one starts with a paused rollout.
+        remark = ". If it is already paused, kubectl prints an error that you can ignore" * self.satisfied(view)
+        return f"{super().done_when(view)}{remark}"
+
     def undo(self, view: ClusterView) -> str:
         return lines.rollout_command(view, "resume", self.workload)
 

@@ -31,7 +31,7 @@ step() {
     say "step $1 was not run, because step $next must run first"
     return 1
   fi
-  title=$2
+  title=$2 started=$next
   shift 2
   say "step $next: $title"
   verify_cluster && { [ -z "$changes" ] || check_lock; } &&
@@ -50,6 +50,8 @@ stopped() {
   case $unsafe in
     *" $next "*) say 'It is not safe to stop here. Continue soon.' ;;
   esac
+  # The operator needs to know this to select the undo comment.
+  [ "${started-}" = "$next" ] || say "This run has not started step $next."
   if [ "$1" = 3 ]; then
     say "STOPPED at step $next. Run ovnswap status, then create a new plan."
   else

@@ -171,7 +171,7 @@ def test_script_stops_at_failed_check_and_prints_resume_command(tmp_path: Path) 
         assert re.search(r"NOT DONE: .*\bfiles\b.*\bnb\b.*\r\n.*\bstep 1\b.*sh plan\.sh 1", terminal.screen)
         assert changes(terminal) == []
         assert terminal.run(["sh", "plan.sh", "2"], go=0) != 0, "Ctrl-C at the first prompt should stop the script"
-        assert re.search(r"\bstep 4\b.*sh plan\.sh 4\r\n\Z", terminal.screen)
+        assert re.search(r"not started step 4\.\r\n.*\bstep 4\b.*sh plan\.sh 4\r\n\Z", terminal.screen)
     assert changes(terminal) == []
 
 

@@ -35,6 +35,16 @@ def test_export_offers_no_command_that_needs_run_record(render) -> None:
     assert not re.search(r"ovnswap (abort|history)|`ovnswap resume", text)
 
 
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_runbook_announces_error_of_second_pause(is_paused: bool) -> None:
+    with closing(SimulatedExecutor(ClusterSpec())) as lab:
+        if is_paused:
+            lab.pause("ovn-central")
+        view = lab.view()
+    plan = guarded.remove(view, C)
+    assert ("already paused" in render_runbook(plan, plan.forecast(view), view)) is is_paused
+
+
 def test_no_command_is_printed_if_input_lacks_value_to_restore() -> None:
     with closing(SimulatedExecutor(ClusterSpec())) as lab:
         view = lab.view()
