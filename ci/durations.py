@@ -1,7 +1,8 @@
-"""Record the durations of the expensive test functions. Run as ``python -m ci.durations JUNIT_FILE...``.
+"""Record the durations of expensive test functions. Run as ``python -m ci.durations [--update] JUNIT_FILE...``.
 
 ``make durations`` passes the reports of ``make test-all``. The record holds the mean time of one case of each function,
-rounded to a power of two, so that the noise between two runs changes few lines.
+rounded to a power of two, so that the noise between two runs changes few lines. ``--update`` keeps the records
+of the functions that the reports do not have.
 """
 
 from __future__ import annotations
@@ -58,8 +59,13 @@ def read_case_times(reports: Iterable[Path]) -> dict[tuple[str, str, str], list[
     return times
 
 
-def build_record(times: dict[tuple[str, str, str], list[float]]) -> Record:
+def build_record(times: dict[tuple[str, str, str], list[float]], previous: Record | None = None) -> Record:
+    """Return the record for ``times``. It also has the functions of ``previous`` that were not measured."""
     record: Record = {}
+    for stage, classes in (previous or {}).items():
+        for class_name, functions in classes.items():
+            if kept := {name: value for name, value in functions.items() if (stage, class_name, name) not in times}:
+                record.setdefault(stage, {})[class_name] = kept
     for (stage, class_name, function), seconds in times.items():
         if sum(seconds) >= MIN_SECONDS:
             rounded = 2 ** round(math.log2(sum(seconds) / len(seconds)))
@@ -67,14 +73,14 @@ def build_record(times: dict[tuple[str, str, str], list[float]]) -> Record:
     return record
 
 
-def main(root: Path, reports: list[Path]) -> None:
+def main(root: Path, reports: list[Path], *, update: bool = False) -> None:
     try:
         times = read_case_times(reports)
     except (OSError, ET.ParseError) as error:
         sys.exit(f"failed to read a JUnit report ({error}) -> run make test-all first")
     if not times:
         sys.exit("no test results found -> pass the JUnit reports of make test-all")
-    record = build_record(times)
+    record = build_record(times, load(root) if update else None)
     (root / FILE).write_text(json.dumps(record, indent=1, sort_keys=True) + "\n", encoding="utf-8")
     for stage in (SIMULATED, REAL_SERVERS):
         totals = [sum(seconds) for key, seconds in times.items() if key[0] == stage]
@@ -87,4 +93,4 @@ def main(root: Path, reports: list[Path]) -> None:
 
 
 if __name__ == "__main__":
-    main(Path.cwd(), [Path(name) for name in sys.argv[1:]])
+    main(Path.cwd(), [Path(name) for name in sys.argv[1:] if name != "--update"], update="--update" in sys.argv)

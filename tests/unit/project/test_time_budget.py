@@ -158,6 +158,14 @@ def test_record_has_rounded_time_per_case_of_only_expensive_functions(suite: pyt
     assert durations.load(suite.path) == {"simulated": {"tests.test_timed": {"test_c_many": 0.5}}}
 
 
+def test_update_changes_only_measured_functions(suite: pytest.Pytester) -> None:
+    add_file(suite, "timed", "", test_c_many=64, test_c_single=64, test_not_measured=64)
+    expected = durations.load(suite.path)
+    expected["simulated"]["tests.test_timed"] = {"test_c_many": 0.5, "test_not_measured": 64}
+    durations.main(suite.path, [write_report(suite, SUITE.format(name="c"), 0.6)], update=True)
+    assert durations.load(suite.path) == expected
+
+
 def test_record_is_found_by_test_id_and_stage(suite: pytest.Pytester) -> None:
     source = """
         import pytest
