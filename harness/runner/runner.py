@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
+from harness.cluster._reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
+from harness.cluster._reversible import can_roll_back as can_roll_back  # noqa: PLC0414
 from harness.cluster._timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
 from harness.cluster._timeouts import extend_timeout
-from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
@@ -34,9 +35,6 @@ from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
 from harness.util.tagged_text import keep_tags
-
-MEMBERSHIP_VERBS = ("remove", "add", "replace")
-"""The operations that change the membership."""
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
@@ -432,14 +430,6 @@ def procedure_option(procedure: str) -> str:
     The result has a leading space. It is "" unless ``procedure`` is written in Python by the user.
     """
     return f" --procedure {procedure}" if is_python_procedure(procedure) else ""
-
-
-def can_roll_back(verb: str, node: str) -> bool:
-    """Check whether ``abort --rollback`` can undo the operation ``verb`` on ``node``.
-
-    A member that was specified by its IP address cannot be added back, because its node name is unknown.
-    """
-    return verb in MEMBERSHIP_VERBS and not is_ip(node)
 
 
 def run(executor: Executor, plan: Plan, **options: Any) -> RunResult:

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, rollout_order
+from harness.cluster._reversible import can_roll_back
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import is_min_ready_overridden
 from harness.procedures import steps
@@ -21,7 +22,6 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
 from harness.report.plan_commands import rollback_commands
-from harness.runner.runner import can_roll_back
 from harness.util.quoting import clean
 
 CLUSTER_OPTIONS = "--backend kube --context NAME --allow-cluster UID"
