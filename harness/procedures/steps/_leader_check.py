@@ -16,7 +16,6 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, transfer_leadership_away
 
 _MAX_REPEATS = 2
-"""The limit is needed because OVS 3.1 before 3.1.5 can pass the leadership between two unsuitable members forever."""
 
 
 def recheck_leaders(
@@ -42,10 +41,15 @@ def recheck_leaders(
         except WaitTimeout:
             await_restart()  # A pod that stays NotReady may need the restart, so it must not block the step.
             return
+        is_futile = False
         if (pod := find_pod(view)) is not None:
             transfer_leadership_away(executor, pod.node, isolated_hosts)
-            _require_effect(view, executor.view(), pod)
+            _require_effect(view, after := executor.view(), pod)
+            # OVS 3.1 before 3.1.5 can pass the leadership between two unsuitable members forever.
+            is_futile = _find_misplaced_leader(after, pod) is not None and not is_release_known_to_be_affected(after)
         await_restart()
+        if is_futile:
+            return
 
 
 def _find_misplaced_leader(view: ClusterView, pod: Pod | None) -> Database | None:

@@ -96,7 +96,8 @@ misplaced_leader() (
     [ "$leader" != "$1" ] || { echo "$leader"; exit 0; }
   done
   [ -n "$leader" ] && is_leader_required || exit 0
-  case ,$(ips), in *",$(address_of "$leader"),"*) ;; *) echo "$leader" ;; esac
+  address=$(address_of "$leader")
+  case ,$(ips), in *",$address,"*) ;; *) echo "$leader" ;; esac
 )
 
 terms() { for db in nb sb; do ask "$db" | grep '^Term:' | sort -u; done; }
@@ -126,6 +127,8 @@ await_deletion() (
     leader=$(misplaced_leader "$node")
     if [ -n "$leader" ]; then
       move_leaders_again "$node" "$leader" || exit
+      # OVS 3.1 can pass the leadership between two unsuitable members forever.
+      is_release_affected || [ -z "$(misplaced_leader "$node")" ] || break
     elif (is_restarting=yes && require_health) >/dev/null; then
       exit 0
     fi

@@ -212,7 +212,7 @@ def format_statuses(lab: Lab, view: ClusterView, database: Database) -> str:
 def test_script_check_between_kicks_fails_only_if_half_of_servers_are_down() -> None:
     with closing(cluster(members=5)) as lab:
         *_, old_node, _ = lab.spec.addresses()
-        for down, expected in ((0, ""), (1, ""), (2, "too many servers are down")):
+        for down, expected in ((0, ""), (1, ""), (2, "too many servers are unhealthy")):
             if down:
                 lab.inject(Fault(FaultKind.NODE_DOWN, (lab.spec.node_names()[down],)))
                 lab.sleep(60.0)

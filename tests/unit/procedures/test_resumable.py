@@ -193,7 +193,8 @@ def test_rehearsal_runs_final_step_when_members_are_already_final(monkeypatch):
 @pytest.mark.parametrize("name", ["", "our runbook", "documented"])
 def test_scenario_uses_start_guard_unless_plan_stands_for_manual_commands(name, monkeypatch):
     # RollNextPod also moves the leader of nb to a listed member, which would hide a missing guard.
-    monkeypatch.setattr("harness.procedures.steps.rollout.transfer_leadership_away", lambda *_args, **_options: None)
+    for name_in_rollout in ("transfer_leadership_away", "recheck_leaders"):
+        monkeypatch.setattr(f"harness.procedures.steps.rollout.{name_in_rollout}", lambda *_args, **_options: None)
     spec = ClusterSpec(members=3, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
     with closing(create_cluster("sim", spec)) as cluster:
         plan = replace(remove_plainly(cluster.view(), scenario.target(cluster, "leads-both")), procedure=name)
