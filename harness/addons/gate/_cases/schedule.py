@@ -117,7 +117,9 @@ class CaseSchedule:
             share += stage.budget_share
             # After the fault-free stage has had its turn, the other stages divide the whole remainder.
             total = 1.0 if stages[0].name == "calm" else sum(item.budget_share for item in stages)
-            limit = 1.0 if self._min_coverage == ALL else reserved + (1.0 - reserved) * share / total
+            # The faults of a program have no share of their own, and get whatever the fault-free stage has left.
+            is_unlimited = self._min_coverage == ALL or not total
+            limit = 1.0 if is_unlimited else reserved + (1.0 - reserved) * share / total
             queue, has_run = self._queues[stage.name], any(case.stage == stage.name for case in self._started)
             while queue.peek() is not None and (not has_run or self._has_budget(limit)):
                 has_run = True
