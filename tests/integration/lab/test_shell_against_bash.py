@@ -90,6 +90,9 @@ SCRIPTS = [
     """printf '[%s]' "ovn$1_db.ctl" a$2_b "$10" """,
     "set -u; echo ${C:-} ${#L[@]}; echo $C; echo not",
     "trap 'echo end $?' EXIT; trap 'echo err' ERR; false; (exit 4); exit 5",
+    "trap 'echo line $LINENO' ERR\n\nfalse\ntrue\n(exit 2)",
+    "for a in --force --dry-run ++x -- -f x; do [[ $a = --force ]]; echo -n $?; [[ --dry-run == $a ]]; echo $?; done",
+    "for a in --force ++x -- x; do [[ $a = --* ]]; echo -n $?; [[ ($a != ++x) && $a != -- ]]; echo $?; done",
     "set -e; n=0; ((n++)); echo not",
     "for a in 1 2; do for b in 1 2 3; do [ $b = 2 ] && continue 2; echo $a$b; done; done; for w; do echo $w; done",
     "n=0; until [ $n -ge 2 ]; do n=$((n + 1)); done; if false; then :; elif true; false; then :; else echo $n; fi",
@@ -108,7 +111,7 @@ def interpret(text: str) -> tuple[int, str, list[str]]:
     out, notes = bytearray(), list[str]()
     shell = Shell(standard_programs(None, "here", str), ProcessFiles(FileTree()), {}, notes.append)
     return (
-        run_to_completion(shell.run(text, Streams(out.extend, bytearray().extend, read_nothing))),
+        run_to_completion(shell.run(text, Streams(out.extend, bytearray().extend, read_nothing), ("script", 1))),
         out.decode(),
         notes,
     )

@@ -210,11 +210,16 @@ def _find_handler(node: Node) -> str:
 
 
 def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
-    """Return the source text of each word. Adjacent nodes are joined, because the grammar splits a glob pattern."""
+    """Return the source text of each word.
+
+    The grammar splits a glob pattern, and reads ``--force`` as a decrement. In bash, only a blank or a metacharacter
+    ends a word, so all other adjacent nodes are joined.
+    """
     texts, end = list[str](), -1
     for node in nodes:
-        texts.append((texts.pop() if node.start_byte == end and node.is_named else "") + grammar.node_source(node))
-        end = node.end_byte if node.is_named else -1
+        is_word = node.is_named or node.type not in _METACHARACTER_TOKENS
+        texts.append((texts.pop() if is_word and node.start_byte == end else "") + grammar.node_source(node))
+        end = node.end_byte if is_word else -1
     return texts
 
 
@@ -431,7 +436,7 @@ class Shell:
             ):
                 if "ERR" in self.traps:
                     with self._override_attributes(tested=True, last_exit_code=self.last_exit_code):
-                        await self.include(self.traps["ERR"], streams)
+                        await self.include(self.traps["ERR"], streams, (frame.file, frame.line))
                 if "e" in self.options:
                     raise Ended(self.last_exit_code)
         except Unset as unset:
@@ -760,6 +765,7 @@ class Shell:
             return call.fail("invalid or unsupported arguments", 2)
 
 
+_METACHARACTER_TOKENS = frozenset({"(", ")", "&&", "||", "|", "<", ">"})
 _SIMPLE_STATEMENT_TYPES = ("command", "pipeline", "subshell", "test_command", "variable_assignment")
 _HEREDOC_PART = re.compile("^heredoc|_redirect$|^file_descriptor")
 _HANDLER_ALIASES = {
