@@ -1,17 +1,16 @@
 #!/usr/bin/env bash
 # gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]
 #
-# Gate every runbook, saved plan and Python procedure below DIRECTORY that differs from the commit BASE, and compare it
-# with its version in BASE. A Python procedure is also gated if a module that it imports has changed. Run this from the
-# root of the repository. It needs only git and ovnswap, so it works in any CI system.
-#
-# ovnswap.toml states the cluster, and the arguments, size and stubs of each procedure. If that file or the cluster
-# file has changed, every procedure below DIRECTORY is gated.
+# Gate every runbook, script, saved plan and Python procedure below DIRECTORY that differs from the commit BASE, and
+# compare it with its version in BASE. A procedure also differs if a file that it imports or reads has changed, or its
+# table in ovnswap.toml, or the cluster. Run this from the project's directory, which has ovnswap.toml and need not be
+# the root of the repository. It needs only git and ovnswap, so it works in any CI system.
 #
 # --time-budget is the budget of the whole job. It is divided equally among the subjects, and a subject gets less if
 # earlier ones ran late. Without it, each procedure gets the default budget of ovnswap gate.
 #
-# A changed file is skipped only if ovnswap finds that it cannot change a cluster, such as a README.
+# A changed file is skipped only if ovnswap finds that it cannot change a cluster, such as a README. A library
+# is gated through the scripts that source it.
 # Exit code: 1 if a gate failed, else the last non-zero code (2: a file cannot be evaluated, 7: too few runs), else 0.
 # Reports are written to gate-report/, one directory per subject. Set OVNSWAP_COMMAND to change how ovnswap is called.
 set -uo pipefail
@@ -49,39 +48,34 @@ SECONDS=0
 
 read -ra command <<<"${OVNSWAP_COMMAND:-ovnswap}"
 git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
-[ -z "$(git rev-parse --show-prefix)" ] || die "not in the root of the repository -> run it from there"
+[ -e "$directory" ] || git cat-file -e "$base:./$directory" 2>/dev/null ||
+  die "$directory not found -> run this from the project's directory"
 
+# A baseline must get its libraries and settings from BASE too, so extract the whole commit.
 old=$(mktemp -d) || exit 2
 trap 'rm -rf "$old"' EXIT
-since=$base
-"${command[@]}" gate --list-cluster-files "${passed[@]}" >"$old/inputs" || die "cannot list the cluster files"
-mapfile -t inputs <"$old/inputs"
-if ! git --literal-pathspecs diff --quiet "$base" -- ovnswap.toml "${inputs[@]}"; then
-  since=$(git hash-object -t tree /dev/null) # The empty tree has no files.
-fi
-git diff -z --name-only --no-renames "$since" -- "$directory" >"$old/changed" || die "git diff failed"
-mapfile -d '' -t changed <"$old/changed"
+up=$(git rev-parse --show-cdup) previous_project=$old/base/$(git rev-parse --show-prefix)
+(cd "./$up" && export GIT_INDEX_FILE=$old/index && git read-tree "$base" && git checkout-index -a --prefix="$old/base/") ||
+  die "cannot read the files of $base"
+mkdir -p "$previous_project" "$old/python" || exit 2
+# Both versions of a Python procedure are imported by one process, so the old one gets the package name gate_base.
+ln -s "$previous_project" "$old/python/gate_base" || exit 2
+export PYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}$old/python
 
 worst=0
 record() {
   [ "$1" = 0 ] || [ $worst = 1 ] || worst=$1
 }
 
-# Ask about one file at a time, so that a file that cannot be evaluated does not hide the verdicts on the others.
+git -C "./$up" diff -z --name-only --no-renames "$base" >"$old/changed" || die "git diff failed"
+mapfile -d '' -t changed <"$old/changed"
 subjects=()
-declare -A listed
-for file in "${changed[@]}"; do
-  [[ $file != -* ]] || file=./$file
-  if ! affected=$("${command[@]}" gate --list-affected "$directory" "$file"); then
-    echo "gate.sh: $file was not evaluated" >&2
-    record 2
-    continue
-  fi
-  while IFS= read -r subject; do
-    [ -z "$subject" ] || [ -n "${listed[$subject]:-}" ] || subjects+=("$subject")
-    [ -z "$subject" ] || listed[$subject]=1
-  done <<<"$affected"
-done
+if [ ${#changed[@]} -gt 0 ]; then
+  # After an error, the list still has the other procedures, so that their verdicts are not hidden.
+  "${command[@]}" gate --list-affected "$directory" --base-directory "$previous_project" "${changed[@]/#/./$up}" \
+    "${passed[@]}" >"$old/subjects" || record 2
+  mapfile -t subjects <"$old/subjects"
+fi
 
 # Gate the current subject with the given options, within its share of the budget.
 run_gate() {
@@ -100,22 +94,11 @@ number=0
 for subject in "${subjects[@]}"; do
   number=$((number + 1))
   previous=
+  module=${subject%:*}
   if [ -e "$subject" ]; then
-    if git cat-file -e "$base:$subject" 2>/dev/null; then
-      previous=$old/$number/${subject##*/}
-      mkdir -p "$old/$number" && git show "$base:$subject" >"$previous" || die "cannot read $subject from $base"
-    fi
-  else
-    # Both versions of a Python procedure are imported by one process, so the old one gets the package name gate_base.
-    module=${subject%:*}
-    if git cat-file -e "$base:${module//.//}.py" 2>/dev/null || git cat-file -e "$base:${module//.//}" 2>/dev/null; then
-      if [ ! -d "$old/python" ]; then
-        mkdir -p "$old/python/gate_base"
-        git archive "$base" -- "$directory" | tar -x -C "$old/python/gate_base" || die "cannot read $directory from $base"
-        export PYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}$old/python
-      fi
-      previous=gate_base.$subject
-    fi
+    [ ! -f "$previous_project$subject" ] || previous=$previous_project$subject
+  elif [ -e "$previous_project${module//.//}.py" ] || [ -d "$previous_project${module//.//}" ]; then
+    previous=gate_base.$subject
   fi
   name=${subject##*/}
   options=(--verb all --report "gate-report/$number-${name//:/-}")

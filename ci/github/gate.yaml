@@ -1,4 +1,4 @@
-# On every pull request, run your scenarios and gate each changed runbook, saved plan and Python procedure.
+# On every pull request, run your scenarios and gate each procedure whose files or settings have changed.
 # `ovnswap init` writes this file to .github/workflows/, and the script that it calls to ci/gate.sh.
 # Set OVNSWAP to the source from which you install ovnswap, and RUNBOOKS to the directory that is gated.
 # Replace TAG with a release tag or a commit, because a new release can change the verdicts.
@@ -6,6 +6,8 @@ name: ovnswap
 on: [pull_request]
 permissions: {contents: read}
 env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git@TAG"}
+# The directory that has ovnswap.toml, relative to the root of the repository. The reports' path below includes it.
+defaults: {run: {working-directory: .}}
 jobs:
   scenarios:
     runs-on: ubuntu-24.04

@@ -5,14 +5,18 @@ from __future__ import annotations
 import json
 import os
 import re
+import sys
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
-from difflib import get_close_matches
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+from harness.addons.gate.procedure_modules import parse_module
 from harness.addons.runbooks._stub_rules import parse_stubs
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
 from harness.util.terminal_text import decode_lenient
 
@@ -21,7 +25,6 @@ MAX_CONFIG_BYTES = 1 << 20
 MAX_MEMBERS = 9
 MAX_STALL_LIMIT = 3600
 _FORMAT = 1
-_MIN_SIMILARITY = 0.9
 _TEMPLATE = f"""\
 # ovnswap gate and ci/gate.sh test your procedures on this cluster. Their options override this file.
 version = {_FORMAT}
@@ -37,7 +40,7 @@ version = {_FORMAT}
 # The longest write stall that you accept without a fault, in seconds.
 # max-stall = 30
 
-# Add a table for each procedure that needs arguments, stubs or another initial size.
+# Add a table for each procedure that needs arguments, stubs, another initial size or its own cluster file.
 # [procedures."runbooks/replace.sh"]
 # arguments = ["cp3", "cp4"]
 # stubs = ["amtool=silence-1"]
@@ -79,15 +82,46 @@ class GateConfig:
                 return statement
         return Statement()
 
-    def find_misspelling(self, name: str) -> str:
-        """Return the table that was probably meant for the Python procedure ``name``, or "" if there is none."""
-        if name in self.procedures or not _is_procedure_name(name):
-            return ""
-        return next(iter(get_close_matches(name, self.procedures, 1, _MIN_SIMILARITY)), "")
+    def name_procedure(self, key: str) -> str:
+        """Return the argument of the gate for the table ``key``."""
+        return key if _is_procedure_name(key) else self.locate(key)
 
-    def list_missing_files(self) -> list[str]:
-        """Return the procedures whose files do not exist. A misspelled name would otherwise go unnoticed."""
-        return [key for key in self.procedures if not _is_procedure_name(key) and not os.path.exists(self.locate(key))]
+    def check_tables(self) -> None:
+        """Raise :class:`BadInput` if a table names no procedure. Its settings would silently have no effect."""
+        for key in self.procedures:
+            if problem := self.explain_missing(key):
+                where = f'{self.locate(self.path.name if self.path else CONFIG_FILE)}: [procedures."{key}"]'
+                raise BadInput(f"{where} names no procedure", why=problem, todo="correct its name, or delete the table")
+
+    def explain_missing(self, key: str) -> str:
+        """Return why the name of a table is not that of a procedure, or "" if it is."""
+        return self._explain_missing_function(key) if _is_procedure_name(key) else self._explain_wrong_file(key)
+
+    def _explain_wrong_file(self, key: str) -> str:
+        path = Path(self.locate(key))
+        if not path.is_file():
+            return f"file {path} not found"
+        with suppress(BadInput):  # The gate reports invalid Python when it tests the file.
+            if path.suffix == ".py" and (module := parse_module(path)).functions and not module.is_script:
+                return f"each function of a module needs its own table, such as {module.procedures[0]}"
+        return ""
+
+    def _explain_missing_function(self, key: str) -> str:
+        """Return why the Python procedure ``key`` does not exist, or "". This imports nothing."""
+        module, _, function = key.partition(":")
+        if module in (ProcedureName.GUARDED, ProcedureName.DOCUMENTED):
+            return "" if function in ("", *PlanVerb) else f"{module} has no operation {function}"
+        # The gate imports from the current directory, which need not be that of the configuration.
+        directories = dict.fromkeys([os.curdir, self.locate(os.curdir), *sys.path])
+        bases = [Path(directory, *module.split(".")) for directory in directories]
+        sources = [path for base in bases for path in (base.with_suffix(".py"), base / "__init__.py") if path.is_file()]
+        if not sources:
+            package = module.partition(".")[0]
+            # An editable installation may have its own finder, which sys.path does not show.
+            is_installed = not any(Path(base, package).is_dir() for base in directories) and find_spec(package)
+            return "" if is_installed else f"module {module} not found"
+        is_defined = re.search(rf"\b{function}\b|\bimport \*".encode(), sources[0].read_bytes())
+        return "" if is_defined else f"{sources[0]} has no function {function}"
 
 
 def _is_procedure_name(key: str) -> bool:
@@ -109,8 +143,6 @@ def load_config(path: Path) -> GateConfig:
         raise BadInput(f"{name}: unsupported version {version!r}", todo=f"upgrade ovnswap, or set version = {_FORMAT}")
     tables = dict(_validate(document, {"cluster": _TABLE, "procedures": _TABLE}, name))
     cluster = _parse_statement(tables.get("cluster", {}), _CLUSTER_KEYS, f"{name}: [cluster]")
-    if cluster.file is not None and cluster.members is not None:
-        raise BadInput(f"{name}: [cluster] has both file and members", why="the file has the size", todo="remove one")
     procedures = {}
     for key, table in tables.get("procedures", {}).items():
         where = f'{name}: [procedures."{key}"]'
@@ -150,6 +182,8 @@ def _parse_statement(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], w
     for key, value in _validate(table, keys, where):
         values[key.replace("-", "_")] = tuple(value) if isinstance(value, list) else value
     statement = Statement(**values)
+    if statement.file is not None and statement.members is not None:
+        raise BadInput(f"{where} has both file and members", why="the file has the size", todo="remove one")
     try:
         parse_stubs(statement.stubs)
     except BadInput as error:
@@ -187,6 +221,7 @@ _STRINGS = _ValueRule(
     lambda value: isinstance(value, list) and all(map(_match_text(r"[^\0]*"), value)),
 )
 _SHARED_KEYS = {
+    "file": _ValueRule("the quoted path of a file from ovnswap collect", _match_text(r"[^\0]+")),
     "members": _ValueRule(
         f"a number from 1 to {MAX_MEMBERS}", lambda value: type(value) is int and 1 <= value <= MAX_MEMBERS
     ),
@@ -201,7 +236,6 @@ _CLUSTER_KEYS = {
     ),
     "kubernetes": _ValueRule('a quoted release, such as "1.34"', _match_text(r"v?1\.[0-9]{1,3}(\.[-+.a-z0-9]*)?")),
     "ovs": _ValueRule('a quoted release, such as "3.5.4"', _match_text(r"[0-9]+(\.[0-9]+){1,2}|newest")),
-    "file": _ValueRule("the quoted path of a file from ovnswap collect", _match_text(r"[^\0]+")),
     **_SHARED_KEYS,
 }
 _PROCEDURE_KEYS = {"arguments": _STRINGS, "stubs": _STRINGS, **_SHARED_KEYS}

@@ -40,15 +40,16 @@ from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
+from harness.cli.inputs._changed_settings import ChangedSettings
 from harness.cli.inputs._gate_input import GateInput, build_program, load_input, load_subjects
-from harness.cli.inputs.changed_files import list_affected
+from harness.cli.inputs.changed_files import select_procedures
 from harness.cli.inputs.programs import (
     is_saved_plan,
     read_bytes,
     read_file,
 )
 from harness.cli.options._gate import GateOptions as GateOptions  # noqa: PLC0414
-from harness.cli.options._gate import OptionResolver, list_cluster_files, load_gate_config
+from harness.cli.options._gate import OptionResolver, find_ignored_config, list_cluster_files, load_gate_config
 from harness.cli.options._stall import max_stall_option
 from harness.cli.options._stubs import load_stubs, stub_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option
@@ -69,6 +70,7 @@ from harness.rehearsal.faults.catalogue import get_fault
 from harness.report import json_data as data
 from harness.report.page import render
 from harness.util.phrases import count_noun
+from harness.util.quoting import quote_path
 from harness.util.signals import stop_on_signals
 
 DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "600s"
@@ -238,8 +240,9 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     type=click.Path(path_type=Path),
     metavar="DIR",
     help="Run nothing. Treat the arguments as changed files, and print what must be gated, one per line. This includes "
-    "the Python procedures below DIR that import them.",
+    "the procedures below DIR that import or read them.",
 )
+@click.option("--base-directory", type=click.Path(path_type=Path), hidden=True)  # For ci/gate.sh.
 @click.option("--list-cluster-files", "lists_cluster_files", is_flag=True, hidden=True)  # For ci/gate.sh.
 @output_options("text", "json", "junit", "github")
 @details_option
@@ -278,9 +281,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if not subjects and options.controller is None:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
     if search_root is not None:
-        if affected := list_affected(subjects, search_root):
-            write("\n".join(affected), options.path)
-        return
+        context.exit(_print_affected(subjects, search_root, context.params["base_directory"], options))
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
     options = replace(options, froms=(*options.froms, *cluster_files), arguments=context.meta[programs.ARGUMENTS])
     if options.controller is not None:
@@ -297,6 +298,30 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if options.mutants:
         context.exit(run_mutation_tests(subjects, options, settings, resolve))
     context.exit(_run_gates([_load_job(name, resolve(name)) for name in subjects], options, settings))
+
+
+def _print_affected(changed: Sequence[str], root: Path, base: Path | None, options: GateOptions) -> ExitCode:
+    """Implement ``--list-affected``. ``base`` is a copy of the current directory from the base commit.
+
+    A file that cannot be evaluated does not hide the other procedures. Released copies of ci/gate.sh pass no ``base``.
+    """
+    config = load_gate_config(options, announces=False)
+    if ignored := find_ignored_config(options, config, root):
+        problem = f"{ignored} does not apply in the current directory"
+        todo = f"run ci/gate.sh from {quote_path(ignored.parent)}, or pass --config"
+        if base is not None:
+            raise BadInput(problem, why="the procedures would be gated on another cluster", todo=todo)
+        print_message(f"warning: {problem} -> {todo}")
+    settings = ChangedSettings(config, base, changed, options.froms) if base is not None else None
+    affected, errors = select_procedures(changed, root, config, settings)
+    if affected:
+        # ci/gate.sh passes on the options of the gate, whose --file is for the verdicts.
+        write("\n".join(affected), options.path if base is None else None)
+    for error in errors[:-1]:
+        print_message(f"ovnswap: {error}")
+    if errors:
+        raise errors[-1]
+    return ExitCode.OK
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shlex
 from pathlib import Path
 
@@ -45,9 +47,13 @@ def init(
     gate_config = format_config({"kube-ovn": kube_ovn, "kubernetes": kubernetes, "members": members})
     config = find_pytest_config(directory)
     _write_new_file(directory / CONFIG_FILE, gate_config.encode())
+    repository = _find_enclosing_repository(directory)
     for name, source in _SOURCES.items():
+        content = shipped_path(source).read_bytes()
+        if name == WORKFLOW_PATH and repository is not None:
+            content = _set_project_directory(content, directory.resolve().relative_to(repository))
         if name != _PYTEST_CONFIG or config is None:
-            _write_new_file(directory / name, shipped_path(source).read_bytes())
+            _write_new_file(directory / name, content)
 
     pytest_command = "pytest scenarios/"
     if config is not None and not _is_generated_config(config, directory):
@@ -63,6 +69,25 @@ def init(
     if kube_ovn is None or kubernetes is None:
         click.echo(f"      then state your releases in {CONFIG_FILE}, or the gate tests the current ones")
     click.echo(f"      then edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
+    if repository is not None:
+        target = shlex.quote(os.path.relpath((repository / WORKFLOW_PATH).parent, directory.resolve()))
+        click.echo("      then move that file to the root of the repository, where GitHub looks for it:")
+        click.echo(f"      mkdir -p {target} && mv -n {WORKFLOW_PATH} {target}/")
+
+
+def _find_enclosing_repository(directory: Path) -> Path | None:
+    """Return the root of the Git repository of which ``directory`` is a subdirectory, or None."""
+    project = directory.resolve()
+    root = next((parent for parent in (project, *project.parents) if (parent / ".git").exists()), project)
+    return None if root == project else root
+
+
+def _set_project_directory(workflow: bytes, project: Path) -> bytes:
+    """Return ``workflow`` for a project in a subdirectory. A JSON string is also a YAML string."""
+    for key, path in (("working-directory: .", project), ("path: gate-report", project / "gate-report")):
+        value = f"{key.partition(' ')[0]} {json.dumps(path.as_posix(), ensure_ascii=False)}"
+        workflow = workflow.replace(key.encode(), os.fsencode(value))
+    return workflow
 
 
 def _is_generated_config(config: Path, directory: Path) -> bool:

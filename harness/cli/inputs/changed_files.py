@@ -13,11 +13,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.addons.cmdline.detect import reaches_cluster
+from harness.addons.gate._config import GateConfig
 from harness.addons.gate.cluster_matrix import FIRST_LEADS, VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook, find_called_files
+from harness.cli.inputs._changed_settings import ChangedSettings
+from harness.cli.inputs._file_readers import FileReaders, list_files
 from harness.cli.inputs.programs import is_saved_plan, read_bytes
 from harness.cli.output import print_message
 from harness.errors import BadInput, parsing_file
@@ -30,21 +34,77 @@ IMAGE_EXTENSIONS = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 def list_affected(changed: Sequence[str], root: Path) -> list[str]:
     """Return the arguments to pass to ``ovnswap gate`` so that it tests all ``changed`` files.
 
-    These include the Python procedures below ``root`` that import a changed file. A file that does not exist is treated
-    as deleted. Raise :class:`BadInput` for a file that cannot be evaluated.
+    These include the procedures below ``root`` that import or read a changed file. A file that does not exist is
+    treated as deleted. Raise :class:`BadInput` for a file that cannot be evaluated.
     """
-    has_python = any(name.endswith(".py") for name in changed)
-    modules = [(module, find_dependencies(module)) for module in find_procedure_modules(root)] if has_python else []
-    affected: list[str] = []
-    for name in changed:
-        path = Path(name)
-        if "\n" in name:
+    project = _Project(root, GateConfig())
+    return list(dict.fromkeys(subject for name in changed for subject in project.list_affected(name)))
+
+
+def select_procedures(
+    changed: Sequence[str], root: Path, config: GateConfig, settings: ChangedSettings | None
+) -> tuple[list[str], list[BadInput]]:
+    """Return the procedures to gate, and an error for each file that cannot be evaluated.
+
+    Without ``settings``, each of the ``changed`` files can be a procedure. With it, they are all changes of a
+    repository, and only those below ``root`` or with a table in ``config`` can be.
+    """
+    project, subjects, errors = _Project(root, config), list[str](), list[BadInput]()
+    names = [os.path.relpath(name) for name in changed]
+    if settings is not None:
+        subjects += settings.list_procedures()
+        names += project.files if settings.has_cluster_changed() else []
+    for name in dict.fromkeys(names):
+        try:
+            subjects += project.list_affected(name, is_candidate=settings is None or project.contains(name))
+        except BadInput as error:
+            errors.append(error)
+    # The gate would take a name with a leading dash for an option.
+    return [f"./{name}" if name.startswith("-") else name for name in dict.fromkeys(subjects)], errors
+
+
+class _Project:
+    """The procedures below ``root`` and in the tables of ``config``, and the files that they depend on."""
+
+    def __init__(self, root: Path, config: GateConfig) -> None:
+        self._root = root
+        self._declared = [name for name in map(config.name_procedure, config.procedures) if os.path.isfile(name)]
+        self.files = list(dict.fromkeys([*list_files(root), *self._declared]))
+        self._readers = FileReaders(self.files)
+        self._modules = [(module, find_dependencies(module)) for module in find_procedure_modules(root)]
+
+    def contains(self, name: str) -> bool:
+        return name in self._declared or Path(os.path.abspath(name)).is_relative_to(os.path.abspath(self._root))
+
+    def list_affected(self, name: str, *, is_candidate: bool = True) -> list[str]:
+        """Return the procedures that read or import the file ``name``, and the file itself if it is a procedure."""
+        if "\n" in name and is_candidate:
             raise BadInput(f"the file name {name!r} contains a line break", todo="rename the file")
-        users = [module for module, imports in modules if path.suffix == ".py" and module_name(path) in imports]
-        affected += [procedure for module in users for procedure in module.procedures]
-        if os.path.lexists(name):
-            affected += _list_subjects(name, is_imported=bool(users))
-    return list(dict.fromkeys(affected))
+        importers = self._find_importers(name)
+        readers = [subject for reader in self._readers.find(name) for subject in self._list_for_reader(reader)]
+        if not os.path.lexists(name):  # The deleted library may have had all of a script's cluster commands.
+            scripts = filter(is_program, self._readers.find_sourcing(name))
+            readers += [script for script in scripts if not self._is_library(script)]
+        # Two libraries can source each other, so a library is left to its readers only if one of them is gated.
+        if not is_candidate or not os.path.lexists(name) or (readers and self._is_library(name)):
+            return [*importers, *readers]
+        own = _list_subjects(name, is_imported=bool(importers), is_quiet=bool(readers))
+        return [*importers, *own, *readers]
+
+    def _find_importers(self, name: str) -> list[str]:
+        if not name.endswith(".py"):
+            return []
+        users = (module for module, imports in self._modules if module_name(Path(name)) in imports)
+        return [procedure for module in users for procedure in module.procedures]
+
+    def _is_library(self, name: str) -> bool:
+        return os.path.relpath(name) not in self._declared and bool(self._readers.find_sourcing(name))
+
+    def _list_for_reader(self, name: str) -> list[str]:
+        if self._is_library(name):
+            return []  # The scripts that source it are readers too.
+        importers = self._find_importers(name)
+        return [*importers, *_list_subjects(name, is_imported=bool(importers), is_quiet=True)]
 
 
 def check_not_procedure_module(name: str) -> None:
@@ -63,12 +123,17 @@ def check_not_procedure_module(name: str) -> None:
         raise BadInput(f"{name} is a module of Python procedures", todo=todo)
 
 
-def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
+def _list_subjects(name: str, *, is_imported: bool, is_quiet: bool) -> list[str]:
+    def skip(reason: str) -> list[str]:
+        if not is_quiet:
+            print_message(f"skipped {name}: {reason}")
+        return []
+
     path, content = Path(name), read_bytes(name)
     if path.suffix.lower() in UNREADABLE_DOCUMENTS:
         raise BadInput(f"cannot evaluate {name}", why="the format is not supported", todo="convert it to Markdown")
     if path.suffix.lower() in IMAGE_EXTENSIONS:
-        return _report_skipped(name, "it is an image")
+        return skip("it is an image")
     if is_saved_plan(content) or _is_damaged_plan(path, content):
         return [name]
     if path.suffix == ".py":
@@ -77,7 +142,7 @@ def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
             return module.procedures
         if "harness" in module.imports and not module.is_script:
             if path.name == "conftest.py" or path.name.startswith("test_"):
-                return _report_skipped(name, "it is a pytest file")
+                return skip("it is a pytest file")
             why = "it imports harness, but it defines no procedure and no procedure imports it"
             raise BadInput(f"cannot evaluate {name}", why=why, todo="name its function remove, add or replace")
     try:
@@ -87,15 +152,10 @@ def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
             )
     except NotARunbook:
         if not _calls_cluster_commands(path, content):
-            return _report_skipped(name, "it has no commands that change a cluster")
+            return skip("it has no commands that change a cluster")
     except BadInput:
         pass  # The gate either runs the file as a program or reports the problem.
     return [name]
-
-
-def _report_skipped(name: str, reason: str) -> list[str]:
-    print_message(f"skipped {name}: {reason}")
-    return []
 
 
 def _is_damaged_plan(path: Path, content: bytes) -> bool:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.addons.gate._config import CONFIG_FILE, GateConfig, find_config, load_config
+from harness.addons.gate._config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
 from harness.cli.inputs.files import display_name
 from harness.cli.options.budget import parse_duration
@@ -92,16 +92,23 @@ class GateOptions(OptionGroup):
             raise BadInput(f"--{option.replace('_', '-')} has no effect with {mode}", todo=todo)
 
 
-def load_gate_config(options: GateOptions) -> GateConfig:
+def load_gate_config(options: GateOptions, *, announces: bool = True) -> GateConfig:
     """Return the configuration that ``--config`` names, or else the one in the repository, if any."""
     path = options.config or find_config(Path.cwd())
     if path is None:
         return GateConfig()
     config = load_config(path)
-    print_message(f"using {config.locate(path.name)}")
-    for name in config.list_missing_files():
-        print_message(f"warning: {path.name} lists {name!r}, but that file does not exist")
+    if announces:
+        print_message(f"using {config.locate(path.name)}")
+    config.check_tables()
     return config
+
+
+def find_ignored_config(options: GateOptions, config: GateConfig, root: Path) -> Path | None:
+    """Return the configuration of the project in ``root``, if the gate uses another one without being told to."""
+    if options.config is not None or (nearest := find_config(root.resolve())) is None:
+        return None
+    return None if config.path is not None and nearest.samefile(config.path) else Path(os.path.relpath(nearest))
 
 
 def list_cluster_files(options: GateOptions) -> list[str]:
@@ -109,8 +116,8 @@ def list_cluster_files(options: GateOptions) -> list[str]:
     path = options.config or find_config(Path.cwd())
     config = load_config(path) if path is not None else GateConfig()
     names = [*options.froms, *([str(path)] if path is not None else [])]
-    if config.cluster.file and not options.froms:
-        names.append(config.locate(config.cluster.file))
+    if not options.froms:
+        names += [config.locate(table.file) for table in (config.cluster, *config.procedures.values()) if table.file]
     relative = (os.path.relpath(name) for name in (*names, *map(os.path.realpath, names)))
     return [name for name in dict.fromkeys(relative) if name.partition(os.sep)[0] != os.pardir]
 
@@ -132,8 +139,8 @@ class OptionResolver:
     def resolve(self, name: str) -> GateOptions:
         """Return the options for the gate's argument ``name``."""
         options, cluster, procedure = self._options, self._config.cluster, self._config.find_procedure(name)
-        if similar := self._config.find_misspelling(name):
-            print_message(f"warning: the configuration has no table for {name}, but it has one for {similar!r}")
+        if procedure.file:  # The procedure's own cluster file replaces the whole stated cluster.
+            cluster = Statement(file=procedure.file, max_stall=cluster.max_stall)
         overridden = {stub.partition("=")[0] for stub in options.stub}
         options = replace(
             options,

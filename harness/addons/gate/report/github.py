@@ -6,8 +6,10 @@ step summary that exceeds 1 MiB.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from html import escape
+from pathlib import Path
 
 from harness.addons.gate.report._exposure import format_exposures
 from harness.addons.gate.report._verdict import list_run_warnings
@@ -103,15 +105,23 @@ def _finding_annotation(result: GateResult, finding: LintFinding) -> str:
 
 def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) -> str:
     """Return the annotation for a program that the gate ran or tried to run."""
-    where = f"file={_escape_property(name)},line=1,title={_escape_property('ovnswap gate: program run')}"
+    where = f"file={_format_path(name)},line=1,title={_escape_property('ovnswap gate: program run')}"
     return f"::{'error' if failed else 'notice'} {where}::{_escape_message(chr(10).join(lines)[:MAX_MESSAGE_LENGTH])}"
 
 
 def _annotation(level: str, result: GateResult, line: int, title: str, message: str, file: str = "") -> str:
     file = file or result.subject.file
-    where = [f"file={_escape_property(file)}", f"line={max(line, 1)}"] if file else []
+    where = [f"file={_format_path(file)}", f"line={max(line, 1)}"] if file else []
     properties = ",".join([*where, f"title={_escape_property(f'ovnswap gate: {title}')}"])
     return f"::{level} {properties}::{_escape_message(message)}"
+
+
+def _format_path(file: str) -> str:
+    """Format a file's path for an annotation. GitHub resolves it from the checkout, not from the current directory."""
+    workspace = os.environ.get("GITHUB_WORKSPACE")
+    if workspace and Path(file).resolve().is_relative_to(Path(workspace).resolve()):
+        file = os.path.relpath(file, Path(workspace).resolve())
+    return _escape_property(file)
 
 
 def _escape_message(text: str) -> str:

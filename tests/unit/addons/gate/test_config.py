@@ -124,18 +124,24 @@ def test_plan_for_another_size_is_rejected(project, monkeypatch, members, code):
     assert ovnswap("gate", "plan.json", "--members", members).exit_code == code
 
 
-def test_misspelled_file_name_gets_warning(project, monkeypatch):
+def test_table_of_missing_file_is_error(project, monkeypatch):
     monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
-    assert "restart.sh" not in ovnswap("gate", "guarded:add").stderr
+    assert ovnswap("gate", "guarded:add").exit_code == ExitCode.OK
     (project / "ops" / "restart.sh").unlink()
-    assert "ops/restart.sh" in ovnswap("gate", "guarded:add").stderr
+    assert "ops/restart.sh" in error_of(ovnswap("gate", "guarded:add"), BadInput).seen
 
 
-@pytest.mark.parametrize(("key", "is_reported"), [("guarded:remvoe", True), ("guarded:replace", False)])
-def test_misspelled_procedure_name_gets_warning(project, monkeypatch, key, is_reported):
+@pytest.mark.parametrize("key", ["guarded:remvoe", "absent.module:remove"])
+def test_table_of_missing_function_is_error(project, monkeypatch, key):
     monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     (project / "ovnswap.toml").write_text(f'[procedures."{key}"]\nmembers = 3\n')
-    assert (key in ovnswap("gate", "guarded:remove").stderr) is is_reported
+    assert key in error_of(ovnswap("gate", "guarded:remove"), BadInput).seen
+
+
+def test_table_of_other_procedure_is_accepted(project, monkeypatch):
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
+    (project / "ovnswap.toml").write_text('[procedures."guarded:replace"]\nmembers = 3\n')
+    assert ovnswap("gate", "guarded:remove").exit_code == ExitCode.OK
 
 
 def test_missing_cluster_file_is_reported_with_its_key(project):
