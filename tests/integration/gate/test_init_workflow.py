@@ -19,7 +19,7 @@ import yaml
 
 from harness.cli.commands.init import WORKFLOW_PATH
 from tests.support.cli import ovnswap
-from tests.support.paths import ROOT
+from tests.support.paths import RELEASED_DIR, ROOT
 
 pytestmark = pytest.mark.needs_system
 
@@ -171,6 +171,19 @@ def test_workflow_fails_only_harmful_change(kind: str, subdirectory: str, is_har
     assert bool(result["against"]["worse"]) == is_harmful, "the baseline must get its files from the base commit"
     if is_harmful and kind != "python":  # The failure of a Python procedure has no line.
         assert f"::error file={os.path.normpath(f'{subdirectory}/runbooks')}/" in process.stdout
+
+
+@pytest.mark.parametrize("is_harmful", [False, True], ids=["harmless", "harmful"])
+@pytest.mark.parametrize("script", sorted((RELEASED_DIR / "gate-scripts").glob("*.sh")), ids=lambda path: path.stem)
+def test_released_copy_of_gate_script_still_works(script: Path, is_harmful: bool, tmp_path: Path) -> None:
+    """Each file is ``ci/gate.sh`` of the commit in its name. Users keep the copy that ``init`` wrote."""
+    repository = create_repository(tmp_path)
+    (repository.project / "ci/gate.sh").write_bytes(script.read_bytes())
+    name, harmless, harmful = CHANGES["runbook"]
+    repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
+    process = repository.run_workflow()
+    assert process.returncode == int(is_harmful), process.stdout + process.stderr
+    assert len(repository.read_results()) == 1
 
 
 def test_workflow_does_not_pass_deleted_library(tmp_path: Path) -> None:
