@@ -59,6 +59,9 @@ def select_procedures(
             subjects += project.list_affected(name, is_candidate=settings is None or project.contains(name))
         except BadInput as error:
             errors.append(error)
+    if settings is None:  # Callers compare the result with the names that they passed.
+        given = {os.path.relpath(name): name for name in changed}
+        subjects = [given.get(name, name) for name in subjects]
     # The gate would take a name with a leading dash for an option.
     return [f"./{name}" if name.startswith("-") else name for name in dict.fromkeys(subjects)], errors
 
