@@ -85,7 +85,9 @@ def run(
         try:
             if client is not None:
                 client.start()
-            error = session.attempt(plan, journal=journal, watch=watch, pace=pace, control=control).error
+            error = session.attempt(
+                plan, journal=journal, watch=watch, pace=pace, control=control, watch_action=reporter
+            ).error
             seconds = lab.executor.now() - started
             if error is None:
                 session.ended("done")

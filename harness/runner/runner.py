@@ -87,6 +87,7 @@ class Progress:
 
     A ``waiting`` event reports each new reason why the step cannot start or is not complete. An ``acting`` event ends
     that reason. Its ``text`` is the condition that the step's action waits for, or "" if the action is not waiting.
+    Only the callback ``watch_action`` gets these events, because ``watch`` may assume that no action is under way.
 
     A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
     by the last lines of the pod's log. A ``note`` reports a change that is not a step, such as a longer election timer.
@@ -132,6 +133,7 @@ class Runner:
         watch: ProgressCallback | None = None,
         pace: Pace = Pace(),
         control: StopControl | None = None,
+        watch_action: ProgressCallback | None = None,
     ) -> None:
         # Runbooks and the documented procedure get no leadership transfers, so that a rehearsal reveals their defects.
         protected = not is_run_as_written(plan.procedure)
@@ -142,6 +144,7 @@ class Runner:
         self._plan = plan
         self._journal = journal
         self._watch = watch
+        self._watch_action = watch_action
         self._pace = pace
         self._control = control
         self._outcomes: list[StepOutcome] = []
@@ -420,8 +423,8 @@ class Runner:
             self._journal.record(event, **values)
 
     def _report_progress(self, kind: str, number: int, step: Step, text: str = "") -> None:
-        if self._watch is not None:
-            self._watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text))
+        if (watch := self._watch_action if kind == "acting" else self._watch) is not None:
+            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text))
 
 
 def procedure_option(procedure: str) -> str:

@@ -266,6 +266,7 @@ class ObservedExecutor(ExecutorWrapper):
         pace: Pace = Pace(),  # noqa: B008
         journal: Journal | None = None,
         control: StopControl | None = None,
+        watch_action: Callable[[Progress], None] | None = None,
     ) -> AttemptResult:
         """Run ``plan`` once, and return the result or the error as an :class:`AttemptResult`."""
         trace = self.observer.trace if self._actor == OPERATOR else None
@@ -275,7 +276,9 @@ class ObservedExecutor(ExecutorWrapper):
         if self._actor == OPERATOR and plan.procedure != ProcedureName.GUARDED:
             watch = partial(self._allow_reaction_time, watch)
         try:
-            result = Runner(self, plan, journal=journal, watch=watch, pace=pace, control=control).run()
+            result = Runner(
+                self, plan, journal=journal, watch=watch, pace=pace, control=control, watch_action=watch_action
+            ).run()
         except OperatorDied:
             return AttemptResult("died")
         except OvnswapError as error:

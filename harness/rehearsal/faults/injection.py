@@ -202,8 +202,6 @@ class FaultInjector(ExecutorWrapper):
 
     def watch(self, progress: Progress) -> None:
         """Record a progress event of the runner and inject the faults that are due."""
-        if progress.kind == "acting":
-            return  # No fault is due inside an action, and the event must not end the current command.
         self._timeline.log_progress(progress)
         for injected in self._injected:
             injected.update_context()

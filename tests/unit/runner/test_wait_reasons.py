@@ -71,7 +71,7 @@ def run_with_plain_output(*reasons: str) -> tuple[list[str], list[str]]:
     reporter = PlainReporter(lines.append)
     for index in range(len(reasons) + 3):
         executor.at(10 * index + 5, lambda: repeated.append(read_heartbeat(reporter, lines)))
-    run(executor, build_plan(*reasons), watch=reporter)
+    run(executor, build_plan(*reasons), watch=reporter, watch_action=reporter)
     return [line.partition(": ")[2] for line in lines if " waiting " in line], repeated
 
 
@@ -108,13 +108,20 @@ def test_heartbeat_time_continues_across_events_that_print_nothing() -> None:
     assert [line.split()[1] for line in lines] == ["5.0", "25.0"]
 
 
+def test_watch_is_not_called_during_action() -> None:
+    """Scenarios check the cluster in this callback, and an action leaves it in intermediate states."""
+    events: list[Progress] = []
+    run(StubExecutor(healthy(3), still=True), build_plan(), watch=events.append)
+    assert [event.kind for event in events] == ["started", "done"]
+
+
 def test_live_display_shows_current_reason() -> None:
     executor, plan = StubExecutor(healthy(3), still=True), build_plan(NO_LEADER, "pod a is not Ready")
     status = SimpleNamespace(writes="", members_summary=str, stop_status=str)
     reporter, shown = LiveReporter(Console(file=io.StringIO()), plan, status, (), ("its goal",), ""), []
     for seconds in range(5, 50, 10):
         executor.at(seconds, lambda: shown.append(dict(reporter._footer())["waiting"]))
-    run(executor, plan, watch=reporter)
+    run(executor, plan, watch=reporter, watch_action=reporter)
     assert shown == [NO_LEADER, "pod a is not Ready", "its goal", CONDITION, "its goal"]
 
 
@@ -138,7 +145,7 @@ def test_run_names_stopped_node_after_election(database: Database) -> None:
                 lab.kube.clock.call_later(30, lambda: sample(node.address))
                 lab.kube.clock.call_later(45, lambda: lab.inject(Fault(FaultKind.NODE_UP, (node.name,))))
 
-        run(lab, plan, watch=watch)
+        run(lab, plan, watch=watch, watch_action=reporter)
     ((address, last_line, repeated, problems),) = samples
     assert address in last_line
     assert address in repeated
