@@ -32,7 +32,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
         "ovs-ovn: 0 restarts with flow handover, 4 without",
         f"ovnswap plan replace kube-ovn-control-plane4 --with {OLD_NODE} cluster.txt -f rollback.md",
         "remove 172.18.0.4 from nb. The removed server ID cannot be reused",
-        f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4` just before the change",
+        f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4 --backend kube --context NAME",
     ):
         assert phrase in page
 
