@@ -58,8 +58,10 @@ def simulated_lab(tmp_path, monkeypatch):
 def wait_until_healthy(lab):
     def is_healthy():
         view = lab.cluster.view()
-        labels = [pod.labels.get("ovn-nb-leader") for pod in view.pods_of(CENTRAL) if pod.ready]
-        return not health.all_problems(view) and len(labels) == 3 and labels.count("true") == 1
+        pods = view.pods_of(CENTRAL)
+        labels = [pod.labels.get("ovn-nb-leader") for pod in pods if pod.ready and pod.active]
+        # A replaced pod keeps its leader label until it is gone, and kubectl ko would select it.
+        return not health.all_problems(view) and len(pods) == len(labels) == 3 and labels.count("true") == 1
 
     lab.cluster.wait(is_healthy, 600, "a healthy cluster")
 
