@@ -87,16 +87,30 @@ class QuorumMargin(Invariant):
         self._last_seen_live: dict[tuple[Database, str], float] = {}
         self._stopping: set[tuple[Database, str]] = set()
         """The servers that the procedure has stopped, and that were still live at the last poll."""
+        self._last_poll = 0.0
 
     def on_look(self, view: ClusterView) -> None:
         if self.context.reaction_seconds:
+            self._extend_liveness_to_faults(view)
             live = {(database, host) for database in DATABASES for host in _current_standing(view, database).live}
             self._stopping &= live
             self._last_seen_live.update(dict.fromkeys(live - self._stopping, view.at))
+            self._last_poll = view.at
+
+    def _extend_liveness_to_faults(self, view: ClusterView) -> None:
+        """Count a server that was live at the last poll as live until the first later fault on its node.
+
+        An operator pauses between commands, so the last poll can be much older than the fault.
+        """
+        for (database, host), seen in self._last_seen_live.items():
+            if seen == self._last_poll:
+                faults = (at for at, node in self.context.node_faults if at >= seen and node == view.name_at(host))
+                self._last_seen_live[database, host] = min(faults, default=seen)
 
     def on_act(self, act: OperatorAction) -> None:
         if not act.is_own:
             return
+        self._extend_liveness_to_faults(act.view)
         if not self.context.waived:
             self._check_action(act)
         if self.context.reaction_seconds:
@@ -323,8 +337,9 @@ class KickPrecondition(Invariant):
 class KickConfirmed(Invariant):
     """Checks that a kick is committed before the same operator makes its next change or reports success.
 
-    Repeating the same kick is allowed. If the leader has dropped the kick, a leadership transfer is also allowed. The
-    transfer may be needed so that a member's pod can start, and the kick cannot be repeated until that member is back.
+    Repeating the same kick is allowed. So is a kick of the same member from the other database, which is a separate
+    Raft cluster. If the leader has dropped the kick, a leadership transfer is also allowed. The transfer may be needed
+    so that a member's pod can start, and the kick cannot be repeated until that member is back.
 
     A dropped kick is also ignored after a run has stopped with an error, because the next run plans from the actual
     members.
@@ -333,7 +348,7 @@ class KickConfirmed(Invariant):
     id = "P4"
     statement = (
         "After a kick, the procedure makes no other change until a majority of the remaining members has committed "
-        "the removal."
+        "the removal. It may kick the same member from the other database."
     )
     source = "raft.c, raft_unixctl_kick (it responds before the removal is committed)"
 
@@ -360,6 +375,8 @@ class KickConfirmed(Invariant):
                 del self._pending_kicks[database]
                 continue
             if act.what == "move_leadership" and is_membership_settled(act.view, database):
+                continue
+            if act.what == "kick" and act.database is not database and kicked_host(act) == host_of(kicked.address):
                 continue
             repeated = kicked_server(act) if act.what == "kick" and act.database is database else None
             if repeated is None or (repeated.sid4, repeated.address) != (kicked.sid4, kicked.address):

@@ -65,6 +65,8 @@ class RunContext:
     """The addresses that a second operator has removed with a complete procedure."""
     disturbed: float = -1.0
     """The time at which the last fault ended, or -1 if there was no fault."""
+    node_faults: list[tuple[float, str]] = field(default_factory=list, kw_only=True)
+    """The time and the node of each fault that had an effect."""
     hits: list[bool] = field(default_factory=list)
     """For each fault of the run, whether it had an effect."""
     restored: dict[Database, float] = field(default_factory=dict)

@@ -160,6 +160,7 @@ class Observer:
             self._forwarded_faults += 1
             if changed:
                 world.disturbed = at
+                world.node_faults += [(at, node) for node in fault.nodes]
                 if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
                     world.forgetful.update(fault.nodes)
                 if fault.kind is FaultKind.STALE_DISK:

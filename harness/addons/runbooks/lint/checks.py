@@ -62,14 +62,11 @@ def check_kick_confirmed(context: LintContext) -> LintProblems:
     for at, line, step in context.find_steps(steps.Step):
         if not isinstance(step, steps.Kick | steps.Leave):
             continue
-        has_slept = False
         for later in context.steps[at + 1 :]:
             if isinstance(later, steps.ConfirmKicked) and later.database is step.database:
                 break
-            has_slept |= isinstance(later, steps.Sleep)
-            # nb and sb are separate Raft clusters, so both removals can be confirmed together. P4 fails a run in which
-            # the delay between them was too short.
-            if has_slept and isinstance(later, steps.Kick) and host_of(later.address) == host_of(step.address):
+            # nb and sb are separate Raft clusters, so both removals can be confirmed together.
+            if isinstance(later, steps.Kick) and host_of(later.address) == host_of(step.address):
                 continue
             if not later.read_only:
                 yield line, f"the removal from {step.database} is not confirmed before the next change ({later.title})"
