@@ -96,6 +96,7 @@ class ReplayArguments:
         command_line: The complete command line.
         stubs: The values of ``--stub``.
         members: The stated size of a cluster whose node names come from the file, or 0.
+        new_nodes: The values of ``--new-node``.
     """
 
     subject: str
@@ -108,6 +109,7 @@ class ReplayArguments:
     command_line: str = ""
     stubs: tuple[str, ...] = ()
     members: int = 0
+    new_nodes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,6 +108,8 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
             else []
         )
         line += ["--spares", str(spec.spares)] if spec.spares != DEFAULT_LAB.spares else []
+    for new_node in replay_arguments.new_nodes:
+        line += ["--new-node", new_node]
     for fault, node in spec.begin:
         line += ["--initial-fault", f"{fault}@{node}"]
     # The default releases depend on the other options, so always name every release.

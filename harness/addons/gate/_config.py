@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.addons.gate.procedure_modules import parse_module
+from harness.addons.runbooks._new_nodes import NODE_NAME_PATTERN, parse_new_nodes
 from harness.addons.runbooks._stub_rules import parse_stubs
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
@@ -37,14 +38,17 @@ version = {_FORMAT}
 # Or copy your cluster's releases and nodes from the output of: ovnswap collect | sh >cluster.txt
 # file = "cluster.txt"
 
-# The longest write stall that you accept without a fault, in seconds.
-# max-stall = 30
+# The longest write stall that you accept without a fault, in seconds. Unlike the default limit, it includes the time
+# that ovn-northd takes to reconnect.
+# max-stall = 60
 
-# Add a table for each procedure that needs arguments, stubs, another initial size or its own cluster file.
+# Add a table for each procedure that needs arguments, stubs or another cluster.
 # [procedures."runbooks/replace.sh"]
 # arguments = ["cp3", "cp4"]
 # stubs = ["amtool=silence-1"]
 # members = 5
+# new-nodes = ["cp4"]
+# down = "cp3"
 """
 
 
@@ -60,6 +64,8 @@ class Statement:
     max_stall: float | None = None
     arguments: tuple[str, ...] = ()
     stubs: tuple[str, ...] = ()
+    new_nodes: tuple[str, ...] = ()
+    down: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +192,8 @@ def _parse_statement(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], w
         raise BadInput(f"{where} has both file and members", why="the file has the size", todo="remove one")
     try:
         parse_stubs(statement.stubs)
+        if statement.down in parse_new_nodes(statement.new_nodes):
+            raise BadInput(f"{statement.down} is both down and a new node", todo="set down to a current member")
     except BadInput as error:
         raise BadInput(f"{where}: {error.seen}", why=error.why, todo=error.todo) from None
     return statement
@@ -238,4 +246,10 @@ _CLUSTER_KEYS = {
     "ovs": _ValueRule('a quoted release, such as "3.5.4"', _match_text(r"[0-9]+(\.[0-9]+){1,2}|newest")),
     **_SHARED_KEYS,
 }
-_PROCEDURE_KEYS = {"arguments": _STRINGS, "stubs": _STRINGS, **_SHARED_KEYS}
+_PROCEDURE_KEYS = {
+    "arguments": _STRINGS,
+    "stubs": _STRINGS,
+    "new-nodes": _STRINGS,
+    "down": _ValueRule('the quoted name of one member, such as "cp3"', _match_text(NODE_NAME_PATTERN)),
+    **_SHARED_KEYS,
+}

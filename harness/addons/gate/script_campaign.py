@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
-from functools import partial
 from itertools import product
 from math import inf
 from pathlib import Path
@@ -17,6 +16,7 @@ from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmles
 from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate._scripts.backups import check_backups
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.addons.gate._scripts.node_discovery import check_initial_faults, discover_cluster
 from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
 from harness.addons.gate.program_result import VERDICTS
@@ -28,7 +28,6 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
-from harness.addons.runbooks.execution.program import find_named_nodes, infer_program_cluster, may_hide_node_names
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SERVER_STOP_SECONDS, ScriptRun, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.formats.program_files import is_program
@@ -371,27 +370,16 @@ def build_script_case(
     notify: Notify = discard,
     *,
     is_size_stated: bool = False,
+    new_nodes: Sequence[str] = (),
 ) -> Case:
     """Return a test case on the cluster that the script was written for, or on ``spec`` if that cannot be inferred.
 
     A script may compute node names at run time, so it is also run to discover them. If it uses a node that the lab
     lacks, it is rerun on a lab with that node. ``verb`` selects one procedure of a runbook. See
-    :func:`infer_program_cluster` for ``is_size_stated``.
+    :func:`infer_program_cluster` for ``is_size_stated``. ``new_nodes`` has the stated new nodes, as ``NAME[=ADDRESS]``.
     """
-    infer = partial(infer_program_cluster, path, spec, arguments, is_size_stated=is_size_stated)
-    inferred, node_commands = infer(verb=verb), list[str]()
-    for _ in range(6 if not spec.nodes and may_hide_node_names(path, inferred) else 0):
-        result = run_script(path, inferred, arguments=arguments, last=99)
-        commands = [text for request in (*result.calls, *result.changes) for text in (request.typed, request.what)]
-        missing_nodes = {*find_named_nodes(commands)} - {*inferred.node_names()}
-        node_commands += [
-            text
-            for text in commands
-            if {*find_named_nodes([text])} & {*missing_nodes, *find_named_nodes(node_commands)}
-        ]
-        before, inferred = inferred, infer(node_commands) if missing_nodes else inferred
-        if inferred == before:
-            break
+    inferred = discover_cluster(path, spec, arguments, verb, is_size_stated=is_size_stated, new_nodes=new_nodes)
+    check_initial_faults(inferred, path)
     if inferred is not spec:
         notify(f"using a simulated cluster with the nodes from {path.name}: {', '.join(inferred.node_names())}")
     return Case(SCRIPT_REQUEST, inferred, seed=seed)

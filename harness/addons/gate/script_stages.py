@@ -372,7 +372,7 @@ class _ScriptRunner:
         waits = (
             check_missing_timeout(subject, outcome.last_call)
             for outcome in outcomes
-            if outcome.has_injected_fault and outcome.last_call and outcome.waiting_line and not outcome.failures
+            if outcome.has_injected_fault and outcome.last_call and outcome.waiting_line
         )
         others = [outcome.way for outcome in outcomes if outcome.way != self.first.way == INTERPRETED]
         return replace(
@@ -390,7 +390,7 @@ class _ScriptRunner:
         )
 
     def _may_leave_incomplete(self, case: Case) -> bool:
-        return bool(self._results[case].code) and not self._settings.strict
+        return self._results[case].code != 0 and not self._settings.strict
 
     def _run(self, case: Case) -> RunSummary:
         return summarize_script_run(case, self._script.run(case, self._settings.should_stop))

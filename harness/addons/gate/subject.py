@@ -108,6 +108,8 @@ class Subject:
     """The longest write stall that the user accepts without a fault, in seconds, or None for the default limit."""
     substitution: str = ""
     """The reason why a program is tested with nodes that the gate fills in, instead of as written, or ""."""
+    new_nodes: tuple[str, ...] = ()
+    """The new nodes that the user has stated for a program, as ``NAME`` or ``NAME=ADDRESS``."""
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:

@@ -28,6 +28,7 @@ from harness.addons.lab.operator_shell import (
 )
 from harness.addons.lab.shell.interpreter import Ended, Input, ProgramCall, Shell, ShellProgram, Streams, Unknown
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
+from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
 from harness.addons.runbooks.formats.source_file import (
     PLACEHOLDER_CLOSE,
@@ -66,12 +67,23 @@ _SUBSTITUTED_PROGRAMS = (
     "ovn-appctl",
 )
 """Programs in whose arguments placeholders are replaced by values. Other programs receive them unchanged."""
+_EXIT_GUARDS = ("list", "if_statement", "command")
+"""The statements that explain an ``exit``: ``CHECK || exit``, ``if CHECK``, and the call of a function that exits."""
 
 
 def is_piped_to_commands(shell: Shell) -> bool:
     """Return whether the current command is in a pipeline that turns output into further commands."""
     pipes = (grammar.node_source(frame.node) for frame in shell.frames if frame.node.type == "pipeline")
     return any(re.search(r"\| *(?:xargs|while|(?:ba)?sh)\b", pipe) for pipe in pipes)
+
+
+def _find_exit_site(shell: Shell) -> list[tuple[str, int]]:
+    """Return the call stack of the exiting statement. For ``exit``, start at the check or call that led to it."""
+    frames = shell.frames
+    if re.match(r"exit\b", grammar.node_source(frames[0].node)):
+        callers = [frame for frame in frames[1:] if frame.node.type in _EXIT_GUARDS]
+        frames = (*callers, frames[0])
+    return [(frame.file, frame.line) for frame in frames if frame.line]
 
 
 class RunbookInterpreter(OperatorShell):
@@ -125,6 +137,9 @@ class RunbookInterpreter(OperatorShell):
         A script may exit before its first change because it asks for confirmation or expects a broken cluster. The
         interpreter continues past that exit, so that the rest of the script can be checked.
         """
+        self.exit_site: list[tuple[str, int]] = []
+        """The call stack of the statement that made a script exit, as (file, line) pairs with the innermost first."""
+        self._last_exit: Ended | None = None
         self._removes_member = False
         self._is_check_requested = False
         """Whether the text above the current command tells the operator to check every member."""
@@ -207,6 +222,10 @@ class RunbookInterpreter(OperatorShell):
         if is_fault_free and not has_started and isinstance(error, Ended) and error.code and not shell.is_sub:
             self.ignored_exit_line = self.ignored_exit_line or shell.frames[-1].line
             return error.code
+        # An exit passes through each enclosing statement. The code of an EXIT trap has no line, and only cleans up.
+        is_new_exit = isinstance(error, Ended) and error is not self._last_exit and shell.frames[-1].line > 0
+        if isinstance(error, Ended) and is_new_exit and not self.page:
+            self._last_exit, self.exit_site = error, _find_exit_site(shell)
         if not isinstance(error, Ended) and self.line == 1:
             self.line = next((frame.line for frame in shell.frames if frame.file == self.file and frame.line), 1)
         raise error
@@ -302,7 +321,8 @@ class RunbookInterpreter(OperatorShell):
 
         If a fault was injected, the operator abandons the runbook in three cases. The kicked server is still listed.
         Or the operator checks the members, and one of them stays unresponsive. Or a command fails and the runbook does
-        not handle the failure. Without a fault, only a failed check or a wait that times out stops the operator.
+        not handle the failure. Without a fault, only a failed check, a rejected change or a wait that times out stops
+        the operator.
         """
         text = " ".join(call.words) * (call.name == "kubectl")
         if re.search(r"\bkick ", text):
@@ -321,12 +341,16 @@ class RunbookInterpreter(OperatorShell):
                 code = code or int(not await self.clock.within(MEMBER_TIMEOUT_SECONDS, self._are_all_members_up))
                 # Without a leader, the status may only confirm the outage that the runbook is meant to fix.
                 is_refusal = all(map(self.cluster.view().leader, Database))
-        if code and not call.shell.tested and (self._has_fault or is_refusal or self._has_timed_out()):
+        if code and not call.shell.tested and (self._has_fault or is_refusal or self._is_fatal_error(call)):
             self._abort_code = code
 
-    def _has_timed_out(self) -> bool:
-        """Return whether the last line of output is kubectl's error for a wait that timed out."""
-        return b"timed out waiting for the condition" in self.printed.rstrip().rpartition(b"\n")[2]
+    def _is_fatal_error(self, call: ProgramCall) -> bool:
+        """Return whether the failed command ``call`` is a wait that timed out, or a change that was rejected."""
+        error = self.printed.rstrip().rpartition(b"\n")[2].decode(errors="replace")
+        if "timed out waiting for the condition" in error:
+            return True
+        is_change = re.match(CHANGING_COMMAND, " ".join([call.name, *call.words])) is not None
+        return is_change and call.streams.err == self._print and re.search(TOLERATED_ERROR, error) is None
 
     def _is_checking_members(self) -> bool:
         """Return whether the operator waits for every member. After a fault, that is implied until the first kick."""

@@ -432,7 +432,13 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[
         own = resolve(name)
         with use_stubs(load_stubs(own.stub, [name])):
             case = as_is.build_script_case(
-                Path(name), own.program_lab, None, own.arguments, notify=print_message, is_size_stated=bool(own.members)
+                Path(name),
+                own.program_lab,
+                None,
+                own.arguments,
+                notify=print_message,
+                is_size_stated=bool(own.members),
+                new_nodes=own.new_nodes,
             )
             script, case = as_is.Script(Path(name), own.arguments), replace(case, max_stall=own.max_stall)
             results[name] = as_is.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)

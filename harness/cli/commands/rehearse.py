@@ -205,6 +205,13 @@ _options = combine_options(
     help="Run the script PLAN without analyzing it, in a sandbox with a simulated API server (see `ovnswap lab -h`).",
 )
 @click.option(
+    "--new-node",
+    "new_nodes",
+    multiple=True,
+    metavar="NAME[=ADDRESS]",
+    help="With --as-is: give the lab this spare node, which the script may add. Repeatable.",
+)
+@click.option(
     "--check",
     type=FILE,
     metavar="RECEIPT",
@@ -219,6 +226,8 @@ def saved(
 ) -> None:
     """Rehearse a saved plan or a runbook in a matching lab."""
     select_stubs(context, [file])
+    if context.params["new_nodes"] and (node or not as_is):
+        raise BadInput("--new-node applies only to a script that runs as written", todo="use --as-is without --node")
     if as_is:
         _run_as_is(context, file, verb, node)
         return
@@ -463,6 +472,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             context.meta[ARGUMENTS],
             stubs=tuple(map(str, script.stubs)),
             members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
+            new_nodes=context.params["new_nodes"],
         )
         _report_releases(case.spec.versions)
         text, code = as_is.run_script_once(script, case, replay_arguments, options.form)

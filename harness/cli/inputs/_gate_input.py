@@ -135,6 +135,8 @@ class GateInput:
                 print_message(f"note: {error}")
                 raise self.parse_error from None
             raise error
+        if not self.subjects:
+            raise error
         if is_document:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         if program.arguments:  # The user has stated how the program runs, so no other method may replace that.
@@ -166,6 +168,8 @@ def load_input(name: str, options: GateOptions) -> GateInput:
     A script or other program is executed if that is possible on this machine. So is a document with commands that
     cannot be parsed. Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor executed.
     """
+    if options.has_stated_nodes:
+        return GateInput([], _load_with_stated_nodes(name, options))
     # Check for a saved plan first, so that a YAML plan is not mistaken for an Ansible playbook.
     if Path(name).is_file() and is_saved_plan(read_bytes(name)):
         return GateInput(load_subjects(name, options))
@@ -206,11 +210,30 @@ def load_input(name: str, options: GateOptions) -> GateInput:
     return GateInput(subjects, build_program(name, data, replace(options, arguments=arguments)), parse_error)
 
 
+def _load_with_stated_nodes(name: str, options: GateOptions) -> Subject:
+    """Return the file ``name`` as a program. Any other method would select the nodes itself, and ignore the table."""
+    if not Path(name).is_file() or is_saved_plan(content := read_bytes(name)) or is_export(content):
+        reason = "it is a plan or a Python procedure"
+    else:
+        reason = programs.unavailable_reason(name) or programs.find_placeholder(read_file(name), name)
+    if reason:
+        raise BadInput(
+            f"the keys new-nodes and down in {CONFIG_FILE} need a file that runs as written, but {name} cannot",
+            why=reason,
+            todo="remove these keys, and state a cluster file with the key file",
+        )
+    return build_program(name, read_file(name), options)
+
+
 def build_program(name: str, data: bytes, options: GateOptions) -> Subject:
     """Return the subject for a program that runs as it is written, on the stated cluster."""
     program = Subject.program(name, data, options.program_lab, options.arguments)
     return replace(
-        program, cluster_files=options.froms, stated_members=options.members or 0, max_stall=options.max_stall
+        program,
+        cluster_files=options.froms,
+        stated_members=options.members or 0,
+        max_stall=options.max_stall,
+        new_nodes=options.new_nodes,
     )
 
 

@@ -28,9 +28,9 @@ def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: s
     arguments, data = context.meta[ARGUMENTS], read_bytes(path)
     if not node:
         script = Script(path, arguments, runbook.extract_procedure(data, str(path), verb) if verb else b"")
-        is_size_stated = is_option_set(context, "members")
+        is_size_stated, new_nodes = is_option_set(context, "members"), context.params.get("new_nodes", ())
         return script, build_script_case(
-            path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated
+            path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated, new_nodes=new_nodes
         )
     script = Script.from_procedure(path, data, verb)
     if not spec.nodes and script.home is not None:

@@ -67,12 +67,23 @@ class GateOptions(OptionGroup):
     """The combinations of releases that can only add warnings."""
     user_cluster: ClusterSpec | None = None
     """The lab that copies the cluster in ``froms``."""
+    new_nodes: tuple[str, ...] = ()
+    """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
+    down: str | None = None
+    """The member that is down from the start, according to the procedure's table."""
 
     @property
     def program_lab(self) -> ClusterSpec:
         """The lab for programs: a copy of the user's cluster, or else the default lab with one spare node."""
         members = self.members or DEFAULT_SPEC.members
-        return self.user_cluster or replace(DEFAULT_SPEC, members=members, spares=1, versions=self.profiles[0])
+        spec = self.user_cluster or replace(DEFAULT_SPEC, members=members, spares=1, versions=self.profiles[0])
+        if self.down is None or self.down in spec.down:
+            return spec
+        return replace(spec, begin=(*spec.begin, ("node-loss", self.down)))
+
+    @property
+    def has_stated_nodes(self) -> bool:
+        return bool(self.new_nodes or self.down)
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -147,6 +158,8 @@ class OptionResolver:
             arguments=options.arguments or procedure.arguments,
             stub=(*(stub for stub in procedure.stubs if stub.partition("=")[0] not in overridden), *options.stub),
             max_stall=options.max_stall or procedure.max_stall or cluster.max_stall,
+            new_nodes=procedure.new_nodes,
+            down=procedure.down,
         )
         if not options.froms:  # A cluster file on the command line replaces the whole stated cluster.
             # The stated OVS belongs to the stated Kube-OVN release.

@@ -19,7 +19,8 @@ _IDLE_SCRIPT = Script(Path("control.sh"), data=b"#!/bin/bash\nsleep 1\n", way=IN
 class ScriptExemptions:
     """The exemption check for scripts and runbooks. Its control run is a script that changes nothing.
 
-    ``has_stopped`` returns whether the script exited with an error in a case, and may leave its change incomplete.
+    ``has_stopped`` returns whether the script exited with an error or kept waiting in a case, and may leave its change
+    incomplete.
     """
 
     def __init__(self, should_stop: Callable[[], bool], has_stopped: Callable[[Case], bool] = lambda _: False) -> None:

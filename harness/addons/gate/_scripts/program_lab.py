@@ -15,5 +15,12 @@ def infer_program_lab(subject: Subject, notify: Notify = discard) -> ClusterSpec
     verb = subject.verb if subject.shares_file else ""
     path, is_size_stated = Path(subject.file), bool(subject.stated_members)
     return build_script_case(
-        path, subject.base, None, subject.arguments, verb, notify, is_size_stated=is_size_stated
+        path,
+        subject.base,
+        None,
+        subject.arguments,
+        verb,
+        notify,
+        is_size_stated=is_size_stated,
+        new_nodes=subject.new_nodes,
     ).spec

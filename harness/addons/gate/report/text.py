@@ -34,6 +34,7 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster import Versions
 from harness.cluster._ovs_restart.counting import find_worst_restarts
 from harness.cluster._runs.explanation import StepReference
+from harness.cluster._runs.symptom import FAILED_SCRIPT
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
@@ -45,7 +46,7 @@ from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
+from harness.util.tagged_text import find_tag, has_tag
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
@@ -110,7 +111,10 @@ def _describe_main_cause(result: GateResult) -> str:
     if result.failures:
         failure = result.failures[0]
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
-            return f"{format_location(result, failure.line, failure.file)}: {_describe_reason(failure)}"
+            # The script's own error may be the real cause, even if the cluster's problems are listed first.
+            errors = [text for text in failure.shortest_run.reasons[1:] if has_tag(text, FAILED_SCRIPT)]
+            reason = "; ".join([_describe_reason(failure), *errors])
+            return f"{format_location(result, failure.line, failure.file)}: {reason}"
         return _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
     if result.long_stall_description:
         step = result.long_stall_explanation.causing_step if result.long_stall_explanation is not None else None
@@ -500,6 +504,7 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         arguments=tested.arguments,
         stubs=tuple(map(str, tested.stubs)),
         members=tested.stated_members if case.spec.nodes else 0,
+        new_nodes=tested.new_nodes,
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache
@@ -20,13 +20,16 @@ from harness.addons.lab.state_dirs import read_bundled_file
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
-from harness.addons.runbooks._stated_size import apply_stated_size
+from harness.addons.runbooks._new_nodes import add_new_nodes, apply_stated_nodes
+from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
+from harness.addons.runbooks._stated_size import apply_stated_size, pair_names_with_addresses
 from harness.addons.runbooks.formats import markdown as markdown_page
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
 from harness.addons.runbooks.formats.source_file import (
     INVENTORY_FILE_PATTERN,
     SourceCommand,
+    decode_placeholders,
     find_called_files,
     interpreter_command,
     read_script,
@@ -208,6 +211,13 @@ class PreparedProgram:
                 )
         return replace(request, lines=(-best[3],) if best[1] else (), files=(best[4],))
 
+    def quote_source(self, stack: Sequence[tuple[str, int]]) -> RecordedRequest:
+        """Return the location and the source text of the call stack ``stack``, which has (file, line) pairs."""
+        files, lines = zip(*stack, strict=True)
+        located = self.locate_request(RecordedRequest(0.0, "", "", lines=lines, files=files))
+        source = self.file_contents[located.file].splitlines()[located.line - 1].strip() if located.line else ""
+        return self.to_display_location(replace(located, typed=decode_placeholders(source)))
+
     def to_display_location(self, request: RecordedRequest) -> RecordedRequest:
         """Return ``request``, a result of :meth:`locate_request`, with the location that the user knows.
 
@@ -266,6 +276,8 @@ def runbook_to_script(
             f"no commands found in {name}", todo="if it is a script, start it with #!/bin/bash or name it NAME.sh"
         )
     script_lines = [(0, line) for line in read_bundled_file("person.sh").splitlines()]
+    script_lines.append((0, f"changing_command={shlex.quote(CHANGING_COMMAND)}"))
+    script_lines.append((0, f"tolerated_error={shlex.quote(TOLERATED_ERROR)}"))
     if any(REMOVES_MEMBER.search(command.text) for command in commands):
         script_lines.append((0, f"departing_address={shlex.quote(address)}"))
     for command in commands:
@@ -294,6 +306,7 @@ def infer_program_cluster(
     verb: str = "",
     *,
     is_size_stated: bool = False,
+    new_nodes: Mapping[str, str] | None = None,
 ) -> ClusterSpec:
     """Infer the cluster that the file ``path`` is written for, including names, addresses and server IDs.
 
@@ -303,9 +316,13 @@ def infer_program_cluster(
 
     If ``is_size_stated`` is set, or ``spec`` does not have the default size, the file supplies only the names. Raise
     :class:`BadInput` if it needs more members.
+
+    ``new_nodes`` maps the name of each stated new node to its address, or to "". With new nodes, the size counts as
+    stated, because the text cannot show it.
     """
+    new_nodes = dict(new_nodes or {})
     if spec.nodes:
-        return spec
+        return add_new_nodes(spec, new_nodes)
     content, inferences = read_script(path), list[runbook.InferredCluster]()
     command = interpreter_command(path, content)
     if not command:
@@ -331,10 +348,15 @@ def infer_program_cluster(
     with suppress(BadInput):
         inferences = inferences or runbook.infer_clusters(_build_outline_script(text, commands).encode(), "a.sh")
     if not inferences:
-        return spec
+        return add_new_nodes(spec, new_nodes)
+    text = "\n".join([text, *commands])
+    inferences[0] = pair_names_with_addresses(inferences[0], text)
     first = inferences[0].spec
+    if new_nodes:
+        sized = apply_stated_nodes(inferences[0], spec.members, new_nodes, text, path.name)
+        return replace(sized, versions=spec.versions, begin=spec.begin)
     if is_size_stated or spec.members != ClusterSpec().members:
-        first = apply_stated_size(inferences[0], spec.members, "\n".join([text, *commands]), path.name)
+        first = apply_stated_size(inferences[0], spec.members, text, path.name)
         can_use_default |= not first.nodes
     is_installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
     has_nodes = {*zip(spec.node_names(), spec.addresses(), strict=True)} >= {*first.nodes}
@@ -364,7 +386,9 @@ def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
         return False
     text = "\n".join([content, *find_called_files(path, content)[1].values()])
     uses = re.search(
-        r"\b(?:label\W+nodes?|ssh|drain|cordon|delegate_to: *(?!localhost)|nodeName=|\w+_node\()\W*[${(A-Z]", text
+        r"\b(?:(?:label|get|annotate)\W+nodes?|ssh|drain|cordon|delegate_to: *(?!localhost)|nodeName=|\w+_node\()"
+        r"\W*[${(A-Z]",
+        text,
     )
     uses = uses or re.search(r"(?is)ovnswap.{0,40}?\bapply\b(?!\W+stop)", text)
     # In Python, any argument may be a variable, so every command that takes a node counts.

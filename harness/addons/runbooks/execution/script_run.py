@@ -49,7 +49,7 @@ from harness.addons.runbooks.formats.source_file import rewrite_script_paths as 
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._runs.pod_stops import PodStop
-from harness.cluster._runs.symptom import Symptom, with_symptom
+from harness.cluster._runs.symptom import FAILED_SCRIPT, Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
@@ -75,6 +75,7 @@ from harness.rehearsal.verdict import (
     give_verdict,
     is_safety_violation,
 )
+from harness.runner._explain.remedies import KICK_FROM_BOTH
 from harness.runner._explain.stalls import find_longest_stall
 from harness.tape import Tape
 from harness.util import extras
@@ -182,6 +183,8 @@ class ScriptRun:
     """The events from which a failure is attributed. It is large, so a healthy run with a fault does not keep it."""
     output_before_damage: str | None = None
     """The output up to the last change before a safety violation. None if there was no violation, or with a fault."""
+    failed_command: RecordedRequest | None = None
+    """The command or check that made the script exit with an error. Only the interpreter knows it."""
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -234,12 +237,12 @@ class ScriptRun:
         return str(found.database) in self.leaderless_databases
 
     def _is_left_by_stop(self, problem: str) -> bool:
-        """Return whether the script may leave the health problem ``problem`` behind when it exits after a fault.
+        """Return whether the script may leave the health problem ``problem`` when it exits or waits after a fault.
 
         The operator can resume from a rebuilt database without a leader, or from a member whose removal has begun.
         After a failed call, the operator can repeat that call if both databases still have a leader.
         """
-        if not (self.has_injected_fault and self.code):
+        if not self.has_injected_fault or self.code == 0:
             return False
         if self.has_failed_call and all(self.judged.end.leaders.values()):
             return True
@@ -252,9 +255,13 @@ class ScriptRun:
 
     def _describe_exit(self) -> str:
         text = f"the script exits with code {self.code} although no fault was injected"
+        if self.failed_command is not None:
+            text += f"; it fails at {describe_change(self.failed_command)[:MAX_QUOTED_OUTPUT]}"
+        elif self.last_call is not None:
+            text += f"; it fails at or after {describe_change(self.last_call)[:MAX_QUOTED_OUTPUT]}"
         if lines := self.output.strip().splitlines():
             text += f"; its last output is: {lines[-1].strip()[:MAX_QUOTED_OUTPUT]}"
-        return tag(text, ProblemKind.SCRIPT_FAILED, Symptom("failed script"))
+        return tag(text, ProblemKind.SCRIPT_FAILED, FAILED_SCRIPT)
 
     @property
     def has_given_up(self) -> bool:
@@ -318,13 +325,20 @@ class ScriptRun:
         harm = [symptom for symptom in self._symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
         if self.evidence is None or not harm:
             return None
-        return attribute_failure(self.evidence, harm, has_finished=self.code == 0)
+        blame = attribute_failure(self.evidence, harm, has_finished=self.code == 0)
+        # A correct procedure is also between its two kicks for a moment, and this script might have sent the second.
+        has_exited_between_kicks = bool(self.code) and blame is not None and blame.remedy == KICK_FROM_BOTH
+        if has_exited_between_kicks and not self.has_injected_fault and not self._findings.unsafe:
+            return None
+        return blame
 
     @property
     def suspect_change(self) -> RecordedRequest | None:
-        """The change that did the harm, or the last command if only the script itself failed."""
+        """The change that did the harm, or the command that failed if only the script itself failed."""
         if (blame := self.blame) is not None:
             return blame.request
+        if self.failed_command is not None:
+            return self.failed_command
         if self.code != 0 and self.last_call is not None and self.last_call.line:
             return self.last_call
         return next((change for change in reversed(self.changes) if change.line), None)
@@ -487,6 +501,7 @@ def run_script(
                 result = supervisor.result(
                     interpreted, player.objects, 127 if why else code, output, player.containers.unknown
                 )
+                result = _add_failed_command(result, player, interpreted) if code and not why else result
                 return (
                     replace(
                         result,
@@ -514,6 +529,12 @@ def run_script(
             )
         )
         return replace(result, way="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
+
+
+def _add_failed_command(result: ScriptRun, player: RunbookInterpreter, program: PreparedProgram) -> ScriptRun:
+    if player.page:  # The operator stops at the cluster command that failed.
+        return replace(result, failed_command=result.last_call)
+    return replace(result, failed_command=program.quote_source(player.exit_site) if player.exit_site else None)
 
 
 def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) -> None:

@@ -61,3 +61,21 @@ def test_file_with_addresses_of_more_members_is_rejected(tmp_path):
     with pytest.raises(BadInput) as error:
         infer(tmp_path, 3, *lines)
     assert mentions(error.value.seen, "change.sh", 5, 3)
+
+
+@pytest.mark.parametrize("members", [3, 4])
+def test_name_and_listed_address_count_as_one_member_if_size_requires_it(tmp_path, members):
+    lines = (
+        "ALL=10.7.0.1,10.7.0.2,10.7.0.3",
+        REMOVE.format("db-3"),
+        "kubectl set env deploy/ovn-central NODE_IPS=$ALL",
+    )
+    spec = infer(tmp_path, members, *lines)
+    assert "db-3" in spec.node_names()[:members]
+    assert {"10.7.0.1", "10.7.0.2", "10.7.0.3"} <= {*spec.addresses()[:members]}
+
+
+def test_maintenance_script_pairs_names_and_addresses_in_order(tmp_path):
+    nodes = (("db-c", "10.7.0.9"), ("db-a", "10.7.0.4"), ("db-b", "10.7.0.6"))
+    lines = [line for name, address in nodes for line in (DRAIN.format(name), f"ssh {address} reboot")]
+    assert infer(tmp_path, 3, *lines).nodes == nodes

@@ -1,7 +1,24 @@
 # Simulate an operator who follows a runbook. After a kick, the operator polls the status until the server is gone.
 # After an injected fault, the operator stops at the first failed command, unless the runbook handles the failure.
-trap '[ ! -s /lab/hurt ] || ! grep -q "[1-9]" /tmp/code || builtin exit 1' ERR
+# Without a fault, the operator stops only at a rejected change.
+trap '[[ ! -s /lab/hurt && ! -s /tmp/rejected ]] || ! grep -q "[1-9]" /tmp/code || builtin exit 1' ERR
 : >/tmp/code
+# Run a client, and record whether it rejected a change. Exit code 127 means that the lab does not support the command.
+run_client() {
+  : >/tmp/rejected
+  [[ $* =~ $changing_command ]] || { command "$@"; return; }
+  command "$@" 2>/tmp/errors
+  local code=$?
+  cat /tmp/errors >&2
+  [[ $code = 0 || $code = 127 || $(tail -n 1 /tmp/errors) =~ $tolerated_error ]] || echo "$code" >/tmp/rejected
+  return "$code"
+}
+helm() {
+  run_client helm "$@"
+  local code=$?
+  echo "$code" >/tmp/code
+  return "$code"
+}
 # Print the followers in a leader's status that have sent no message for 10 s.
 list_unresponsive() {
   grep -q '^Role: leader' "$1" && grep -E '^ +[0-9a-f]{4} \(' "$1" | grep -vE '\(self\)|last msg [0-9]{1,4} ms'
@@ -24,7 +41,7 @@ kubectl() {
     [[ " $* " =~ \ (get|logs)\  && $word =~ ^(-w|--watch|-f|--follow)$ && " $* " != *" -- "* ]] || words+=("$word")
   done
   set -- "${words[@]}"
-  command kubectl "$@" | tee /tmp/said
+  run_client kubectl "$@" | tee /tmp/said
   local code=${PIPESTATUS[0]} look
   case "$*" in
     *" kick "* | *cluster/kick*) kicked=${!#} ;;
@@ -50,6 +67,7 @@ watch() {
 ssh() {
   command ssh "$@" 2> >(tee /tmp/refused >&2)
   local code=$?
+  : >/tmp/rejected
   echo "$code" >/tmp/code
   [ "$code" = 0 ] || { sleep 1 && ! grep -qs 'No route to host' /tmp/refused; } || builtin exit "$code"
   return "$code"

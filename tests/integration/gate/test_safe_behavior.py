@@ -1,0 +1,138 @@
+"""Tests that the gate accepts what the manual exempts or advises, and still fails the nearest harmful case."""
+
+import json
+
+import pytest
+
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.errors import ExitCode
+from harness.invariants.base import find_invariant_id
+from harness.rehearsal.case import PlannedFault, Position
+from tests.support.cli import ovnswap
+from tests.support.gate_programs import in_a_sandbox
+from tests.support.lab.session import needs_kubectl
+
+SPEC = ClusterSpec(versions=TODAY)
+FIRST, SECOND, THIRD = SPEC.node_names()
+K = "kubectl -n kube-system"
+NOTE = f"kubectl annotate node {FIRST} --overwrite example.org/ticket=7"
+PINNED = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--jobs", "1", "--replays", "0")
+METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=(pytest.mark.slow, in_a_sandbox, needs_kubectl))]
+
+
+def write_runbook(directory, *commands):
+    (path := directory / "change.md").write_text("\n".join(["# Change", "", "```sh", *commands, "```", ""]))
+    return path
+
+
+def write_script(directory, *lines):
+    (path := directory / "change.sh").write_text("\n".join(["#!/bin/bash", *lines, ""]))
+    return path
+
+
+def list_violated(run):
+    return {find_invariant_id(failure) for failure in run.failures}
+
+
+def kick(database, node):
+    return f"kubectl ko {database} kick 'tcp:[{SPEC.address(node)}]:{6643 + (database == 'sb')}'"
+
+
+@pytest.mark.parametrize(("pause", "is_exempt"), [(15, True), (16.5, True), (17.5, False), (40, False)])
+def test_reaction_time_of_operator_counts_from_fault(tmp_path, pause, is_exempt):
+    """The node fails 2 s after the first command, and the operator pauses before the second."""
+    delete = f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={THIRD}"
+    fault = PlannedFault(1, Position.DURING, "node-loss", SECOND)
+    run = run_script(write_runbook(tmp_path, NOTE, delete), SPEC, [fault], way=INTERPRETED, pace=pause)
+    assert len(run.changes) == 2
+    assert ("P1" not in list_violated(run)) is is_exempt, run.failures
+
+
+@pytest.mark.parametrize(
+    ("second_change", "is_allowed"), [(kick("sb", THIRD), True), (kick("sb", SECOND), False)], ids=["same", "other"]
+)
+def test_kick_from_sb_needs_no_wait_for_same_member(tmp_path, second_change, is_allowed):
+    # The stalled follower keeps the removal from nb uncommitted.
+    fault = PlannedFault(1, Position.BEFORE, "pause", SECOND)
+    path = write_script(tmp_path, kick("nb", THIRD), second_change, "sleep 120")
+    run = run_script(path, SPEC, [fault], way=INTERPRETED)
+    assert len(run.changes) == 2
+    assert ("P4" not in list_violated(run)) is is_allowed, run.failures
+
+
+WAITS_FOR_ALL = (
+    f"{K} rollout pause deploy/ovn-central",
+    f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={THIRD}",
+    "sleep 90",
+    f"until [ $({K} get deploy ovn-central -o jsonpath='{{.status.readyReplicas}}') = 5 ]; do sleep 60; done",
+    f"{K} rollout resume deploy/ovn-central",
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("write", [write_script, write_runbook])
+@pytest.mark.parametrize(("strict", "expected"), [((), ExitCode.OK), (("--strict",), ExitCode.FAILED)])
+def test_waiting_for_lost_node_counts_like_stopping(tmp_path, write, strict, expected):
+    options = ("--members", "5", "--faults", "node-loss", "--runs", "2", "-o", "json", *strict)
+    result = ovnswap("gate", str(write(tmp_path, *WAITS_FOR_ALL)), *PINNED, *options)
+    assert result.exit_code == expected, result.output
+    (subject,) = json.loads(result.stdout)["subjects"]
+    runs = subject["stories" if strict else "tolerated"]
+    assert {run["verdict"] for run in runs} == {"stuck"}
+    assert "NO-TIMEOUT" in {finding["rule"] for finding in subject["findings"]}
+
+
+DIE = ("die() {", '  echo "$1" >&2', "  exit 1", "}")
+EXITS = {
+    "local command": (("set -e", NOTE, "kubectl get nodes >/tmp/nodes", "grep -q rack9 /tmp/nodes", "true"), 5),
+    "guard": ((NOTE, "leader=", '[ -n "$leader" ] || { echo no leader; exit 1; }'), 4),
+    "condition": ((NOTE, "leader=", 'if [ -z "$leader" ]; then', "  exit 1", "fi"), 4),
+    "function": ((*DIE, NOTE, 'test -e /tmp/approval || die "not approved"'), 7),
+    "wrapper": (("set -e", 'k() { kubectl "$@"; }', NOTE, "k rollout resume -n kube-system deploy/ovn-central"), 5),
+    "exit trap": (
+        ("set -e", "finish() {", "  kubectl get nodes", "  exit 9", "}", "trap finish EXIT", NOTE, "false"),
+        9,
+    ),
+    "error trap": (("trap 'exit 4' ERR", NOTE, "test -e /tmp/approval", "kubectl get nodes"), 4),
+    "between kicks": ((*DIE, kick("nb", THIRD), "sleep 20", '[ -n "$sb_leader" ] || die "sb has no leader"'), 8),
+}
+"""Scripts that exit with an error, each with the line that fails. The first line is the shebang."""
+
+
+@pytest.mark.parametrize("name", EXITS)
+def test_error_without_fault_names_failed_command(tmp_path, name):
+    lines, failed_line = EXITS[name]
+    run = run_script(write_script(tmp_path, *lines), SPEC, way=INTERPRETED)
+    assert (run.line, run.has_given_up, run.blame) == (failed_line, True, None)
+    assert lines[failed_line - 2] in run.failures[0]
+
+
+@pytest.mark.slow
+def test_cause_names_failed_command_after_harmful_change(tmp_path):
+    path = write_script(tmp_path, "set -e", f"{K} delete pod -l app=ovn-central", "test -e /tmp/approval")
+    result = ovnswap("gate", str(path), *PINNED, "--runs", "1")
+    cause = " ".join(result.stdout[result.stdout.index("cause: ") : result.stdout.index("next: ")].split())
+    assert cause.startswith(f"cause: {path}:3: P")
+    assert "line 4: test -e /tmp/approval" in cause
+
+
+ADDRESSES = ",".join(SPEC.addresses())
+UPGRADE = "helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system --version v1.16.2 --set"
+CHANGES = {
+    "unescaped commas": (f"{UPGRADE} MASTER_NODES={ADDRESSES}", True),
+    "list in braces": (f"{UPGRADE} 'MASTER_NODES={{{ADDRESSES}}}'", False),
+    "invalid patch": (f"""{K} patch deploy ovn-central -p '{{"spec":{{"minReadySeconds":-1}}}}'""", True),
+    "handled error": (f"""{K} patch deploy ovn-central -p '{{"spec":{{"minReadySeconds":-1}}}}' || true""", False),
+    "already resumed": (f"{K} rollout resume deploy/ovn-central", False),
+    "failed query": (f"{K} get pods -o name | grep rack9", False),
+}
+
+
+@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("name", CHANGES)
+def test_runbook_fails_only_if_change_is_rejected(tmp_path, name, way):
+    command, is_rejected = CHANGES[name]
+    run = run_script(write_runbook(tmp_path, NOTE, command, "kubectl get nodes"), SPEC, way=way)
+    assert (run.has_given_up, bool(run.failures)) == (is_rejected, is_rejected), run.output
+    assert not is_rejected or run.line == 5
