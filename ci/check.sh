@@ -11,9 +11,9 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate first-round sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
+NIGHTLY_PARTS=(lint compiled gate first-round workflow sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
-OWN_PARTS="needs_compiled or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
+OWN_PARTS="needs_compiled or needs_full_budget or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
 failed=()
 omitted=()
@@ -198,6 +198,12 @@ nightly_first_round() {
       --kubernetes 1.34 --at-least first-round --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
       --report "$REPORTS/first-round-$verb"
   done
+}
+
+# The gate uses every core, and its coverage depends on its time, so these tests run one at a time.
+nightly_workflow() {
+  system_packages && { has kubectl || api_server; } || return 0
+  SIM_WORKERS=0 stage "unchanged workflow from init" run_simulated workflow nightly needs_full_budget
 }
 
 nightly_sim() {

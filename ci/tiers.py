@@ -41,6 +41,7 @@ SYSTEM_NEEDS = {
 }
 NIGHTLY_NEEDS = {
     "needs_compiled": "needs the compiled simulator",
+    "needs_full_budget": "needs both cores and the whole time budget of the workflow from `ovnswap init`",
     "needs_kind": "needs a kind cluster; implied by the kind backend",
     "needs_libraries": "needs Ansible, Dask, kr8s, lightkube or pytest-kind",
     "needs_old_api_servers": "needs the older API servers or the Go controller from `ci/kubernetes.sh all`",

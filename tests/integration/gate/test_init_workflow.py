@@ -1,37 +1,26 @@
 """Create a repository with ``ovnswap init``, and run the gate's command from its workflow as a pull request would.
 
-The command is taken from the workflow file. To keep the tests short, a wrapper of ``ovnswap`` adds options that select
-one fault type. It adds no ``--runs`` for scripts and runbooks, because their budget is then divided differently.
+The command is taken from the workflow file. To keep the tests short, most add options that select one fault type. They
+add no ``--runs`` for scripts and runbooks, because their budget is then divided differently.
 """
 
 from __future__ import annotations
 
-import json
 import os
-import shlex
-import subprocess
-import sys
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-import yaml
 
-from harness.cli.commands.init import WORKFLOW_PATH
-from tests.support.cli import ovnswap
-from tests.support.paths import RELEASED_DIR, ROOT
+from tests.support.paths import RELEASED_DIR
+from tests.support.pull_requests import SHARDS, create_repository
 
 pytestmark = pytest.mark.needs_system
 
 RELEASES = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33", "--members", "3")
-WRAPPER = """#!/bin/sh
-case "$1 $2" in
-  'gate --'*) ;;
-  'gate '*:*) set -- "$@" --faults crash --replays 0 --jobs 1 --runs 40 ;;
-  'gate '*) set -- "$@" --faults failed-call --replays 0 --jobs 1 ;;
-esac
-exec {python} -m harness "$@"
-"""
+SHORT = {
+    "function_options": "--faults crash --replays 0 --jobs 1 --runs 40",
+    "file_options": "--faults failed-call --replays 0 --jobs 1",
+}
 SCRIPT = """#!/bin/bash
 set -euo pipefail
 . "$(dirname "$0")/settings.env"
@@ -42,18 +31,20 @@ kubectl -n kube-system get pods -l app=ovn-central -o name | xargs -n "$PODS_AT_
 done
 """
 LIBRARY = """replace_pods() {
-  kubectl -n kube-system rollout status deployment/ovn-central --timeout=300s
+  for pod in "$@"; do
+    ovnswap check stop "$(kubectl -n kube-system get "$pod" -o jsonpath='{.spec.nodeName}')" --backend kube
+  done
   kubectl -n kube-system delete "$@"
   sleep 45
 }
 """
 RUNBOOK = """# Restart ovn-central
 
-Check that the rollout has finished, and restart the pods one at a time.
+Check that each member may stop, and restart the pods one at a time.
 
 ```bash
 for pod in $(kubectl -n kube-system get pods -l app=ovn-central -o name); do
-  kubectl -n kube-system rollout status deployment/ovn-central --timeout=300s || exit 1
+  ovnswap check stop "$(kubectl -n kube-system get "$pod" -o jsonpath='{.spec.nodeName}')" --backend kube || exit 1
   kubectl -n kube-system delete "$pod" || exit 1
   sleep 45
 done
@@ -79,76 +70,14 @@ FILES = {
 }
 
 
-@dataclass
-class Repository:
-    """A clone whose branch ``origin/main`` has the project from ``ovnswap init`` and :data:`FILES`."""
-
-    root: Path
-    project: Path
-
-    def git(self, *arguments: str) -> None:
-        identity = ("-c", "user.name=test", "-c", "user.email=test@example.org")
-        subprocess.run(["git", *identity, *arguments], cwd=self.root, check=True, capture_output=True)
-
-    def commit(self) -> None:
-        self.git("add", "--all")
-        self.git("commit", "--quiet", "--message", "change")
-
-    def edit(self, name: str, old: str, new: str) -> None:
-        text = (self.project / name).read_text()
-        assert old in text
-        (self.project / name).write_text(text.replace(old, new, 1))
-        self.commit()
-
-    def run_workflow(self) -> subprocess.CompletedProcess[str]:
-        """Run the gate's step for the first shard, in the directory and with the shell that GitHub Actions uses."""
-        workflow = yaml.safe_load((self.root / WORKFLOW_PATH).read_text())
-        job = workflow["jobs"]["gate"]
-        *_, gate, upload = job["steps"]
-        (tools := self.root.parent / "tools").mkdir(exist_ok=True)
-        (tools / "ovnswap").write_text(WRAPPER.format(python=shlex.quote(sys.executable)))
-        (tools / "ovnswap").chmod(0o755)
-        env = {
-            **os.environ,
-            **workflow["env"],
-            "PATH": f"{tools}:{os.environ['PATH']}",
-            "PYTHONPATH": str(ROOT),
-            "SHARD": f"1/{len(job['strategy']['matrix']['shard'])}",
-            "GITHUB_BASE_REF": "main",
-            "GITHUB_WORKSPACE": str(self.root),
-            "GITHUB_STEP_SUMMARY": str(self.root.parent / "summary.md"),
-        }
-        self.reports = self.root / upload["with"]["path"]
-        directory = self.root / workflow["defaults"]["run"]["working-directory"]
-        command = ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", gate["run"]]
-        return subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, check=False)
-
-    def read_results(self) -> list[dict]:
-        """Return the result of each procedure from the reports that the workflow uploads."""
-        reports = sorted(self.reports.glob("*/gate.json"))
-        return [subject for report in reports for subject in json.loads(report.read_text())["subjects"]]
-
-
-def create_repository(tmp_path: Path, subdirectory: str = ".") -> Repository:
-    repository = Repository(tmp_path / "clone", tmp_path / "clone" / subdirectory)
-    repository.root.mkdir()
-    repository.git("init", "--quiet")
-    result = ovnswap("init", str(repository.project), *RELEASES)
-    assert result.exit_code == 0
-    for command in (line.strip() for line in result.stdout.splitlines() if line.strip().startswith("mkdir ")):
-        subprocess.run(["sh", "-c", command], cwd=repository.project, check=True)
-    for name, text in FILES.items():
-        (repository.project / name).parent.mkdir(exist_ok=True)
-        (repository.project / name).write_text(text)
-    repository.commit()
-    repository.git("update-ref", "refs/remotes/origin/main", "HEAD")
-    return repository
-
-
 COMMENT = "# Reviewed.\n"
 CHANGES = {
     "script": ("restart.sh", ("set -euo", f"{COMMENT}set -euo"), ('"$PODS_AT_ONCE"', "2")),
-    "library": ("lib/pods.sh", ("replace_pods", f"{COMMENT}replace_pods"), ('"$@"', "pods -l app=ovn-central")),
+    "library": (
+        "lib/pods.sh",
+        ("replace_pods", f"{COMMENT}replace_pods"),
+        ('delete "$@"', "delete pods -l app=ovn-central"),
+    ),
     "settings": ("settings.env", ("PODS", f"{COMMENT}PODS"), ("=1", "=2")),
     "runbook": ("restart.md", ("Check that", "First check that"), ('"$pod" ||', "pods -l app=ovn-central ||")),
     "python": ("shrink.py", ("SKIPPED =", f"{COMMENT}SKIPPED ="), ("no step has this title", "from sb")),
@@ -161,10 +90,10 @@ CHANGES = {
     ("kind", "subdirectory"), [*((kind, ".") for kind in CHANGES), ("settings", "net work"), ("python", "infra/ovn")]
 )
 def test_workflow_fails_only_harmful_change(kind: str, subdirectory: str, is_harmful: bool, tmp_path: Path) -> None:
-    repository = create_repository(tmp_path, subdirectory)
+    repository = create_repository(tmp_path, FILES, *RELEASES, subdirectory=subdirectory)
     name, harmless, harmful = CHANGES[kind]
     repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
-    process = repository.run_workflow()
+    process = repository.run_workflow(**SHORT)
     assert process.returncode == int(is_harmful), process.stdout + process.stderr
     (result,) = repository.read_results()
     assert result["kubeOvnReleases"] == ["v1.15.24"]
@@ -173,31 +102,48 @@ def test_workflow_fails_only_harmful_change(kind: str, subdirectory: str, is_har
         assert f"::error file={os.path.normpath(f'{subdirectory}/runbooks')}/" in process.stdout
 
 
+@pytest.mark.needs_full_budget
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("shard", SHARDS)
+@pytest.mark.parametrize("is_harmful", [False, True], ids=["harmless", "harmful"])
+@pytest.mark.parametrize(("kind", "subdirectory"), [("settings", "network"), ("runbook", "."), ("python", ".")])
+def test_unchanged_workflow_fails_only_harmful_change(
+    kind: str, subdirectory: str, is_harmful: bool, shard: int, tmp_path: Path
+) -> None:
+    """Each harmful change fails without a fault, so it must fail on every shard."""
+    repository = create_repository(tmp_path, FILES, *RELEASES, subdirectory=subdirectory)
+    name, harmless, harmful = CHANGES[kind]
+    repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
+    process = repository.run_workflow(shard)
+    assert process.returncode == int(is_harmful), process.stdout + process.stderr
+    assert len(repository.read_results()) == 1
+
+
 @pytest.mark.parametrize("is_harmful", [False, True], ids=["harmless", "harmful"])
 @pytest.mark.parametrize("script", sorted((RELEASED_DIR / "gate-scripts").glob("*.sh")), ids=lambda path: path.stem)
 def test_released_copy_of_gate_script_still_works(script: Path, is_harmful: bool, tmp_path: Path) -> None:
     """Each file is ``ci/gate.sh`` of the commit in its name. Users keep the copy that ``init`` wrote."""
-    repository = create_repository(tmp_path)
+    repository = create_repository(tmp_path, FILES, *RELEASES)
     (repository.project / "ci/gate.sh").write_bytes(script.read_bytes())
     name, harmless, harmful = CHANGES["runbook"]
     repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
-    process = repository.run_workflow()
+    process = repository.run_workflow(**SHORT)
     assert process.returncode == int(is_harmful), process.stdout + process.stderr
     assert len(repository.read_results()) == 1
 
 
 def test_workflow_does_not_pass_deleted_library(tmp_path: Path) -> None:
-    repository = create_repository(tmp_path)
+    repository = create_repository(tmp_path, FILES, *RELEASES)
     (repository.project / "runbooks/lib/pods.sh").unlink()
     repository.commit()
-    process = repository.run_workflow()
+    process = repository.run_workflow(**SHORT)
     assert process.returncode in (1, 2)
     assert "pods.sh" in process.stdout + process.stderr
 
 
 def test_workflow_gates_nothing_for_unrelated_change(tmp_path: Path) -> None:
-    repository = create_repository(tmp_path, "network")
+    repository = create_repository(tmp_path, FILES, *RELEASES, subdirectory="network")
     (repository.root / "restart.sh").write_text("#!/bin/sh\nkubectl -n kube-system delete pods -l app=ovn-central\n")
     repository.commit()
-    process = repository.run_workflow()
+    process = repository.run_workflow(**SHORT)
     assert (process.returncode, repository.read_results()) == (0, [])
