@@ -7,16 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from itertools import pairwise
 
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 
 _RELEASE = re.compile(r"(?<![\d.])1\.\d+\.\d+(?!\.?\d)")
-_IMAGE_VALUE = re.compile(
-    r"""(?:^|[\s.,={"'])(?:\w*(?:tag|image|repository|digest)|registry\.address)["']?[=:] *["']?(?!\{)([^\s,}"']+)""",
-    re.IGNORECASE,
-)
-"""A chart value that selects an image, in the syntax of ``--set`` or ``--set-json``."""
 _VERSION_SETTING = re.compile(r"""--version|set image|["'/]image["']|\b(?:image|tag)[:=]|^\s*(?:export )?\w+ *[:?]?=""")
 
 
@@ -30,19 +24,6 @@ def find_requested_releases(text: str) -> set[str]:
     """Return the releases that a file may install, as opposed to those that it only mentions."""
     lines = (line for line in text.splitlines() if _VERSION_SETTING.search(line))
     return {f"v{release}" for line in lines for release in _RELEASE.findall(line)}
-
-
-def find_chart_versions(arguments: Sequence[str]) -> list[str]:
-    """Return the chart versions and the images that the arguments of ``helm upgrade`` select."""
-    versions = list[str]()
-    for before, word in pairwise(["", *arguments]):
-        if before == "--version" or word.startswith("--version="):
-            versions.append(word.removeprefix("--version="))
-        elif images := _IMAGE_VALUE.findall(word):
-            versions += images
-        elif "ovn" in word and "=" not in word and find_release(word):  # A packaged chart has its version in its name.
-            versions.append(word)
-    return versions
 
 
 def describe_chart_change(versions: Sequence[str], current_release: str) -> str:

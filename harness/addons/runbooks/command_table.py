@@ -6,13 +6,17 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import takewhile
 from operator import eq
 
 from harness.addons.cmdline import detect as tools
-from harness.addons.cmdline._version_changes import describe_version_change, find_chart_versions
+from harness.addons.cmdline._helm.charts import ChartUpgrade
+from harness.addons.cmdline._helm.errors import RejectedByHelm, UnsupportedHelmInput
+from harness.addons.cmdline._version_changes import describe_version_change
 from harness.addons.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
+from harness.addons.lab.shell.interpreter import Shell
+from harness.addons.runbooks._helm_commands import read_traced_upgrade
 from harness.addons.runbooks.formats.source_file import Heading
 from harness.cluster import DATABASES
 
@@ -179,7 +183,7 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
     CommandForm(
         "chart",
         r"helm upgrade kube-ovn kubeovn/kube-ovn --set 'MASTER_NODES=172.18.0.3\,172.18.0.4'",
-        r"helm upgrade (?=.*kube-?ovn)(?:.*MASTER_NODES=(?P<value>\S+)|(?!.* (?:-f|--values)\b)).*",
+        r"helm upgrade .*kube-?ovn.*",  # This only finds mentions in prose. _parse_helm_command parses commands.
     ),
     CommandForm(
         "unready",
@@ -223,6 +227,8 @@ class RunbookCommand:
     output: tuple[str, ...] = ()
     seen: bool = False
     """Whether an operator runs the command manually and reads its output."""
+    upgrade: ChartUpgrade | None = None
+    """The options and values of a Helm upgrade, unless Helm rejects it."""
 
     def __getitem__(self, name: str) -> str:
         return self.parts.get(name) or ""
@@ -230,7 +236,7 @@ class RunbookCommand:
     @property
     def address_list(self) -> str:
         """The comma-separated member addresses that the command sets, or "" if it sets none."""
-        return self["value"].strip("{}").replace("\\,", ",") if self.verb in ("env", "chart") else ""
+        return self["value"] if self.verb in ("env", "chart") else ""
 
     @property
     def may_target_other_pods(self) -> bool:
@@ -284,10 +290,25 @@ def _find_destination(argv: list[str]) -> dict[str, str]:
     return {"into": directory, "installs": name}
 
 
-def parse_command(argv: list[str], line: int, text: str, prose: str = "") -> RunbookCommand | str:
+def _parse_helm_command(argv: list[str], command: RunbookCommand, shell: Shell | None) -> RunbookCommand:
+    """Return ``command`` as an upgrade of the chart, or unchanged if lint cannot determine its effect."""
+    try:
+        upgrade = read_traced_upgrade(argv[1:], shell)
+    except RejectedByHelm as error:
+        return replace(command, verb="chart", parts={"error": f"{error.problem}: {error.cause}", "fix": error.fix})
+    except UnsupportedHelmInput as error:
+        return replace(command, parts={"why": str(error)})
+    if upgrade is None:
+        return command
+    return replace(command, verb="chart", parts={"value": ",".join(upgrade.addresses)}, upgrade=upgrade)
+
+
+def parse_command(
+    argv: list[str], line: int, text: str, prose: str = "", *, shell: Shell | None = None
+) -> RunbookCommand | str:
     """Parse a command into a :class:`RunbookCommand`, or return a description of what was expected.
 
-    ``text`` is the command as written in the file.
+    ``text`` is the command as written in the file. ``shell`` provides the files that the command reads.
     """
     if installs_database_file(argv):
         pod = re.search(r"<POD@([^<>]+)>", " ".join(argv))
@@ -298,12 +319,13 @@ def parse_command(argv: list[str], line: int, text: str, prose: str = "") -> Run
     )
     if normalized[:4] == ["kubectl", "ko", "nb", "restore"]:
         return RunbookCommand(UNSIMULATED_VERB, line, text, {"why": PLUGIN_RESTORE}, namespace, prose)
+    if normalized[:1] == ["helm"] and "upgrade" in normalized:
+        unsimulated = RunbookCommand(UNSIMULATED_VERB, line, text, {"why": NO_MATCHING_RULE}, namespace, prose)
+        return _parse_helm_command(normalized, unsimulated, shell)
     for form in COMMAND_FORMS:
         match = re.fullmatch(form.pattern, " ".join(normalized))
         if match:
             parts = {name: value for name, value in match.groupdict().items() if value is not None}
-            if form.verb == "chart" and (versions := find_chart_versions(normalized)):
-                parts["versions"] = "\n".join(versions)
             return RunbookCommand(form.verb, line, text, parts, namespace, prose)
     if image := _SET_IMAGE.fullmatch(" ".join(normalized)):
         why = describe_version_change("the image", image["image"])

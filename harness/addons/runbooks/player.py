@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline._helm.charts import replace_member_list
 from harness.addons.cmdline.normalize import normalize_command, strip_wrappers
 from harness.addons.cmdline.read_only import is_irrelevant_command
 from harness.addons.lab._stubs import Stub, replace_stubbed_files
@@ -376,7 +377,9 @@ class RunbookInterpreter(OperatorShell):
                 lambda match: self.placeholder_value(match[1], f"{before} {word[: match.start()]}"),  # noqa: B023
                 word,
             )
-            if re.search(r"(?:_IPS|MASTER_NODES)=", word) and PLACEHOLDER_OPEN in word:
+            if argv[0] == "helm" and PLACEHOLDER_OPEN in word:
+                substituted[at] = replace_member_list(substituted[at], self.placeholder_value("", "_IPS=").split(","))
+            elif "_IPS=" in word and PLACEHOLDER_OPEN in word:
                 substituted[at] = f"{word.partition('=')[0]}={self.placeholder_value('', '_IPS=')}"
             pod = re.fullmatch(rf"(?:pod/)?({CENTRAL}-[\w-]+)", word)
             if pod and pod[1] in self.text and pod[1] not in self.cluster.kube.pods:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.addons.cmdline._version_changes import describe_chart_change
+from harness.addons.cmdline._helm.charts import ChartUpgrade
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,
@@ -52,7 +51,7 @@ def convert_to_steps(
             why = f"Kube-OVN is not installed in the namespace {call.namespace}"
             unclear.append(UnrecognizedLine(call.line, call.text, f"namespace {namespace}, not {call.namespace}", why))
             continue
-        if change := describe_chart_change(call["versions"].splitlines(), binding.view.versions.kube_ovn):
+        if change := converter.record_upgrade(call):
             untried.append(UnsimulatedCommand(call.line, call.text, change))
         try:
             nodes = [node.name for node in binding.view.labelled()] if call["node"] == EVERY_MEMBER else [call["node"]]
@@ -91,6 +90,15 @@ class _StepConverter:
         self._healthy: set[Database] = set()
         """The databases in whose status the runbook has checked that every member is healthy."""
         self._kicks = any(call.verb in ("kick", "leave") for call in section.calls)
+        self._upgrade: ChartUpgrade | None = None
+        """The latest Helm upgrade, whose values the next one may reuse."""
+
+    def record_upgrade(self, call: RunbookCommand) -> str:
+        """Store the values of a Helm upgrade, and describe any change that is not simulated. Ignore other commands."""
+        if call.upgrade is None:
+            return ""
+        self._upgrade = call.upgrade.after(self._upgrade)
+        return self._upgrade.describe_unsimulated(self._binding.view)
 
     def convert(self, call: RunbookCommand) -> Step:
         """Convert a command to a step. Raise :class:`Unbound` if it cannot be mapped to the cluster."""
@@ -189,12 +197,10 @@ class _StepConverter:
             return made.DeletePods(call["app"])
         joins = self._section.verb == PlanVerb.ADD
         if call.verb == "chart":
-            if re.search(r"(?<!\\),", call["value"]) and call["value"][0] != "{":  # See pkg/strvals/parser.go in Helm.
-                why = "helm parses the text after a comma as another key, and fails with: key has no value"
-                raise Unbound("a backslash before each comma, in quotes: --set 'MASTER_NODES=A\\,B'", why)
-            return made.UpgradeChart(
-                self._binding.map_address_list(call.address_list, joins) if call.address_list else ()
-            )
+            if call.upgrade is None or self._upgrade is None:
+                raise Unbound(f"a command that Helm accepts; {call['fix']}", f"Helm fails with: {call['error']}")
+            members = ",".join(self._upgrade.addresses)
+            return made.UpgradeChart(self._binding.map_address_list(members, joins) if members else ())
         kind = "DaemonSet" if call["kind"].startswith(("daemon", "ds")) else "Deployment"
         name = call["name"]
         workload = self._binding.view.workload(name)

@@ -411,7 +411,7 @@ class CommandTracer(RunbookInterpreter):
     def _hear(self, call: console.ProgramCall, words: list[str], *, quiet: bool = False) -> bool:
         """Record a command unless a loop repeats it. Return whether it changes the cluster."""
         shell, (line, text) = call.shell, self._current_line(call.shell)
-        parsed = commands.parse_command(words, line, text, self._part.prose)
+        parsed = commands.parse_command(words, line, text, self._part.prose, shell=shell)
         verb = "list" if quiet else parsed.verb if isinstance(parsed, RunbookCommand) else ""
         changes = verb not in (*READ_ONLY_VERBS, "sleep", "rollout", "unready", "removed")
         lines = tuple(frame.line for frame in shell.frames)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from fake_kube import api_errors as answers
 from fake_kube.objects import Object, uid
 from harness.addons.lab.clock import LabClock
+from harness.addons.lab.nodes._helm import HelmRelease
 from harness.addons.lab.nodes.backends import SimulatedNodes, create_nodes
 from harness.addons.lab.nodes.system_tools import system_programs
 from harness.addons.lab.protocols import LabCluster
@@ -60,6 +61,7 @@ class Containers:
         self.nodes = create_nodes(cluster)
         self._container_files: dict[tuple[str, int], FileTree] = {}
         self._boot_ids: dict[str, str] = {}
+        self._helm_release = HelmRelease(cluster)
 
     def container_shell(self, pod: Object, container: str) -> Shell:
         """Return a shell in a container of ``pod``. Raise :class:`NotRunning` if the container is unavailable."""
@@ -113,7 +115,8 @@ class Containers:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
         files = ProcessFiles(self.node_files(machine.name))
         files.cwd = "/root"
-        return self._create_shell(machine.name, files, {}, system_programs(self._cluster, machine.name))
+        programs = {**system_programs(self._cluster, machine.name), "helm": self._helm_release.run_helm}
+        return self._create_shell(machine.name, files, {}, programs)
 
     def node_files(self, node: str) -> FileTree:
         """Return the files of ``node``, after updating those that change when it boots."""

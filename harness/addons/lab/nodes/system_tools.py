@@ -11,13 +11,10 @@ import shlex
 from functools import partial
 
 from fake_kube.objects import uid
-from harness.addons.cmdline._version_changes import describe_chart_change, find_chart_versions
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.procedures.steps import UpgradeChart
 
 REBOOT_DURATION = 60.0
 """The downtime of a rebooting machine, in simulated seconds."""
@@ -91,22 +88,7 @@ def system_programs(cluster: LabCluster, node: str) -> dict[str, ShellProgram]:
 
     address = next(machine.address for machine in cluster.machines if machine.name == node)
     power_commands = dict.fromkeys(("reboot", "shutdown", "poweroff", "halt", "init"), reboot)
-    others = {"helm": partial(_run_helm, cluster), "ip": partial(_run_ip_command, address)}
-    return {"systemctl": systemctl, "crictl": crictl, **others, **power_commands}
-
-
-async def _run_helm(cluster: LabCluster, call: ProgramCall) -> int:
-    """Emulate ``helm upgrade`` of the Kube-OVN chart, which rewrites the address lists and the replica count."""
-    text = " ".join(call.words)
-    if "upgrade" not in call.words or "ovn" not in text:
-        raise Unknown(f"helm {text}: the lab supports only upgrades of the Kube-OVN chart")
-    master_nodes = [("", ""), *re.findall(r"MASTER_NODES=(\{.*?\}|(?:\\,|[^\s,])*)(,[^\s=,]+(?![^\s,]))?", text)][-1]
-    if master_nodes[1]:  # Helm treats the text after an unescaped comma as another key (pkg/strvals/parser.go).
-        return call.fail(f'failed parsing --set data: key "{master_nodes[1][1:]}" has no value')
-    if change := describe_chart_change(find_chart_versions(call.words), cluster.spec.versions.kube_ovn):
-        call.shell.record_unsupported(change)
-    UpgradeChart(split_list(master_nodes[0].strip("{}").replace("\\,", ","))).act(cluster, cluster.view())
-    return 0
+    return {"systemctl": systemctl, "crictl": crictl, "ip": partial(_run_ip_command, address), **power_commands}
 
 
 async def _run_ip_command(address: str, call: ProgramCall) -> int:

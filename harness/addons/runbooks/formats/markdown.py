@@ -18,6 +18,7 @@ from harness.addons.runbooks.formats import ansible as playbook
 from harness.addons.runbooks.formats import host_hints as machines
 from harness.addons.runbooks.formats import inline_commands as loose
 from harness.addons.runbooks.formats import markup
+from harness.addons.runbooks.formats._shown_values import attach_shown_values
 from harness.addons.runbooks.formats.pasted_output import OutputDetector
 from harness.addons.runbooks.formats.source_file import Heading, SourceCommand, is_complete_command
 
@@ -65,25 +66,15 @@ _ROLLBACK_HEADING_PATTERN = re.compile(
     r"(?:roll ?back|back ?out|undo|回滚|回退)",
     re.IGNORECASE,
 )
-_IN_VALUES = re.compile(r"(?m)^\s*MASTER_NODES: *[\"']?([0-9a-f.:,]+)")
 
 
 def parse_runbook_parts(text: str) -> list[SourceCommand | Heading]:
     """Return the commands and headings in order, excluding the rollback section (see :func:`find_rollback_lines`).
 
-    If the runbook shows a Helm values file with MASTER_NODES, that value is added to each ``helm upgrade`` command that
-    does not set MASTER_NODES itself.
+    If the runbook shows Helm values, they are passed to its ``helm upgrade`` commands (see :mod:`._shown_values`).
     """
     all_parts, rollback_lines = _parse_document(markup.strip_markup(text)), find_rollback_lines(text)
     commands = {part.text for part in all_parts if isinstance(part, SourceCommand) and not part.aside}
-    values = _IN_VALUES.search(text)
-    for part in all_parts:
-        if (
-            values
-            and isinstance(part, SourceCommand)
-            and re.fullmatch(r"helm upgrade(?!.*MASTER_NODES)[^|&;#]*", part.text)
-        ):
-            part.text += f" --set 'MASTER_NODES={{{values[1]}}}'"
     kept = (part for part in all_parts if part.line not in rollback_lines)
     return [part for part in kept if isinstance(part, Heading) or not part.aside or part.text not in commands]
 
@@ -106,6 +97,7 @@ def _parse_document(numbered: list[tuple[int, str]]) -> list[SourceCommand | Hea
     parser = _RunbookParser(numbered)
     parts = list(parser.parse_parts())
     if parser.has_code_blocks:
+        attach_shown_values([part for part in parts if isinstance(part, SourceCommand)], parser.output_blocks)
         return parts
     commands, lines = [part for part in parts if isinstance(part, SourceCommand)], dict(numbered)
     if hash_lines.is_hash_comment(commands, lines):
@@ -124,6 +116,8 @@ class _RunbookParser:
         self.has_code_blocks = any(_CODE_FENCE_PATTERN.match(line) for line in lines)
         self._closing, self._is_output_block, self._prompted, self._mixed = "", False, False, False
         self._manifest = False
+        self.output_blocks: list[tuple[int, str]] = []
+        """The line number and the text of each code block that has no commands."""
         prompts = (parse_prompted_command(line) for line in lines)
         self._session = not self.has_code_blocks and any(prompt is not None and prompt[1] for prompt in prompts)
         self._parse_attempts = 0
@@ -202,6 +196,8 @@ class _RunbookParser:
             for candidate in self._lines[at:end]
             if _is_prompted(candidate) or tools.starts_with_command(candidate.strip())
         ]
+        if self._manifest or not commands:
+            self.output_blocks.append((self._numbers[at - 1], "\n".join(self._lines[at:end])))
         self._prompted = any(map(_is_prompted, commands))
         self._mixed = self._prompted and not all(map(_is_prompted, commands))
         return True

@@ -6,19 +6,21 @@ import json
 import shlex
 from contextlib import closing
 from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from harness import executors
 from harness.addons.cmdline._other_workloads import find_other_workloads
-from harness.addons.cmdline._version_changes import describe_chart_change, find_chart_versions
 from harness.addons.lab._workloads import targets_absent_application, watch_image_changes
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.addons.runbooks.unreached import Effect, find_effects
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from tests.support import helm
 from tests.support.cli import ovnswap
+from tests.support.views import healthy
 
 K = "kubectl -n kube-system"
 
@@ -32,13 +34,18 @@ K = "kubectl -n kube-system"
         ("oci://mirror/kube-ovn:1.15.3", "1.15.3"),
         ("chart --set-string a=b,global.images.kubeovn.tag=dev", "dev"),
         ("chart --set global.registry.address=mirror.example", "mirror.example"),
+        ("chart --set global.images.kubeovn.tag=", '""'),
+        ("kubeovn/kube-ovn-v2 --set central.image.tag=v1.15.3", "v1.15.3"),
         ("""chart --set-json 'global.images={"kubeovn": {"tag": "v1.15.3"}}'""", "v1.15.3"),
         ("kubeovn/kube-ovn --version 1.14.5 --set global.images.kubeovn.tag=v1.14.5-arm", ""),
         ("kubeovn/kube-ovn --set MASTER_NODES=10.1.15.3 --set image.pullPolicy=Always", ""),
     ],
 )
 def test_chart_change_names_other_version(arguments: str, target: str) -> None:
-    description = describe_chart_change(find_chart_versions(shlex.split(arguments)), "v1.14.5")
+    chart, *options = shlex.split(arguments)
+    view = healthy(3).view()
+    view = replace(view, versions=replace(view.versions, kube_ovn="v1.14.5"))
+    description = helm.read(options, chart=chart).describe_unsimulated(view)
     assert target in description
     assert bool(description) is bool(target)
 
