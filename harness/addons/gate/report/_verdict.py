@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from textwrap import shorten
 
 from harness.addons.gate._untested_releases import describe_versions, name_versions
+from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
 from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
@@ -103,6 +104,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
         yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:
         yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
+    if relies_on_stored_values(result.subject.data):
+        yield Remark("limits", STORED_VALUES_ASSUMPTION, "stored Helm values")
     if result.untested_hazards_reason:
         yield Remark("limits", f"no hazard runs: {result.untested_hazards_reason}", "no hazard runs")
     if result.waived_steps:

@@ -16,6 +16,7 @@ from harness.addons.gate._untested_releases import describe_tested_releases, des
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
+from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
 from harness.addons.gate.report._verdict import describe_outcome, describe_tested, list_pass_remarks, list_run_warnings
 from harness.addons.gate.result import (
     FAILED,
@@ -279,6 +280,8 @@ def list_verdict_limits(result: GateResult) -> list[str]:
     limits = [describe_stubs(result.subject.stubs)] if result.subject.stubs else []
     if result.subject.substitution:
         limits.append(f"run with nodes that the gate filled in, because {result.subject.substitution}")
+    if relies_on_stored_values(result.subject.data):
+        limits.append(STORED_VALUES_ASSUMPTION)
     if result.command_step_count:
         limits.append(describe_command_steps(result.command_step_count))
     if result.waived_steps and not result.has_unaccepted_waiver:
