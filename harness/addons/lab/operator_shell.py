@@ -6,6 +6,7 @@ that it is given.
 
 from __future__ import annotations
 
+import posixpath
 import re
 import shlex
 from collections.abc import Coroutine, Mapping, Sequence
@@ -23,6 +24,7 @@ from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kubectl import InProcessKubectl, NeedsRealKubectl
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUIRED_FILE, Containers, NotRunning
+from harness.addons.lab.shell._tar import reject_tar
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
@@ -100,6 +102,8 @@ class OperatorShell(ShellHooks):
         in_directory = f"{shell.files.cwd.replace(CONTAINER_DB_DIRECTORY, directory)}/".startswith(f"{directory}/")
         if call.name in NODE_PROGRAMS and (in_directory or any(directory in word for word in argv)):
             return await self.run_on_nodes(call, f"cd {directory} && " * in_directory + shlex.join(argv))
+        if call.name == "tar" and (in_directory or any(posixpath.dirname(directory) in word for word in argv)):
+            raise reject_tar(call)  # Without ssh, a change to the node's files would not be recorded.
         if program is None and "/" in call.name and shell.files.is_file(call.name):
             if not re.match(rb"#!.*\b(?:ba)?sh\n|(?!#!)", bytes(shell.files.read(call.name))):  # type: ignore[arg-type]
                 raise Unknown(f"{call.name} is not a shell script")

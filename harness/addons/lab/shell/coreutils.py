@@ -8,12 +8,11 @@ from __future__ import annotations
 import base64
 import gzip
 import hashlib
-import io
 import json
 import posixpath
 import re
 import shlex
-import tarfile
+import zlib
 from collections.abc import Callable, Mapping
 from copy import copy
 from dataclasses import replace
@@ -29,6 +28,7 @@ from harness.addons.lab.shell._awk.parser import check_assignable, unescape_stri
 from harness.addons.lab.shell._awk.runtime import AwkState
 from harness.addons.lab.shell._grep import compile_grep_patterns, run_grep
 from harness.addons.lab.shell._sed import StreamEditor, parse_sed_script
+from harness.addons.lab.shell._tar import tar
 from harness.addons.lab.shell.expressions import apply_printf, to_number, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes, as_prefix
 from harness.addons.lab.shell.interpreter import (
@@ -253,34 +253,6 @@ def _walk_directory(call: ProgramCall, path: str, depth: int, filters: Mapping[s
             child for name in files.names(path) for child in _walk_directory(call, f"{path}/{name}", depth + 1, filters)
         ]
     return matches
-
-
-async def tar(call: ProgramCall) -> int:
-    """Implement the forms that ``kubectl cp`` uses: ``tar cf - PATH`` and ``tar -xmf - -C PATH``."""
-    args = [word if word.startswith("-") or number else f"-{word}" for number, word in enumerate(call.words)]
-    options, paths = split_options(args, valued="fC")
-    files = call.shell.files
-    if options.get("f") != "-":
-        raise Unknown("tar with a file: not supported by the lab")
-    if "c" in options:
-        packed = io.BytesIO()
-        with tarfile.open(fileobj=packed, mode="w") as archive:
-            for path in (child for top in paths for child in _walk_directory(call, top, 0, {"-type": "f"})):
-                content = as_bytes(files.read(path))
-                entry = tarfile.TarInfo(path.lstrip("/"))
-                entry.size = len(content)
-                archive.addfile(entry, io.BytesIO(content))
-        call.streams.out(packed.getvalue())
-        return 0 if packed.tell() else call.fail("no files to archive")
-    with tarfile.open(fileobj=io.BytesIO(await call.streams.read())) as archive:
-        for entry in archive:
-            packed_file = archive.extractfile(entry)
-            path = posixpath.join(options.get("C") or "/", entry.name)
-            if packed_file is None:
-                files.make_folder(path)
-            else:
-                files.write(path, packed_file.read())
-    return 0
 
 
 # -- text -------------------------------------------------------------------------------------------------------------
@@ -528,8 +500,10 @@ async def checksum(call: ProgramCall) -> int:
 
 
 async def gzip_(call: ProgramCall) -> int:
-    """Implement ``gzip -c`` and ``gzip -dc``."""
+    """Implement ``gzip -c``, ``gzip -dc`` and ``gzip -t``."""
     options, paths = split_options(call.words)
+    if options.keys() & {"t", "test"}:
+        return max([await _test_gzip_file(call, path) for path in paths or ["-"]])
     if paths and "c" not in options:
         raise Unknown("gzip without -c: not supported by the lab")
     content = await _read_input(call, paths)
@@ -543,9 +517,22 @@ async def gzip_(call: ProgramCall) -> int:
     return 0
 
 
+async def _test_gzip_file(call: ProgramCall, path: str) -> int:
+    content = await _read_input(call, [path])
+    if content[:2] != GZIP_MAGIC:
+        return call.fail(f"{path}: not in gzip format")
+    try:
+        gzip.decompress(content)
+    except (OSError, EOFError, zlib.error):
+        return call.fail(f"{path}: invalid compressed data")
+    return 0
+
+
 async def gunzip(call: ProgramCall) -> int:
-    """Implement ``gunzip FILE.gz``."""
+    """Implement ``gunzip FILE.gz`` and ``gunzip -t``."""
     files = call.shell.files
+    if "t" in split_options(call.words)[0]:
+        return await gzip_(call)
     for path in split_options(call.words)[1]:
         content = await _read_input(call, [path])
         if content[:2] != GZIP_MAGIC or not path.endswith(".gz"):

@@ -37,7 +37,10 @@ class ControlSocket:
 
 FileContent = bytes | Disk | SavedHeader | ControlSocket
 RUN_DIRECTORY = "/run/ovn"
-DEFAULT_DIRECTORIES = ("/bin", "/etc", "/home", "/root", "/run/ovn", "/tmp", "/usr/bin", "/var/log/ovn", "/var/run")
+DEFAULT_DIRECTORIES = (
+    *("/bin", "/etc", "/home", "/root", "/run/ovn", "/tmp", "/usr/bin"),
+    *("/var/backups", "/var/log/ovn", "/var/run", "/var/tmp"),
+)
 
 
 class NoFile(Exception):

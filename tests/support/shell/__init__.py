@@ -1,0 +1,1 @@
+"""Helpers that compare the built-in shell with real bash."""
