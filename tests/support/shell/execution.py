@@ -22,7 +22,7 @@ class ShellResult(NamedTuple):
 def interpret(script: str) -> ShellResult:
     output, unsupported, files = bytearray(), list[str](), ProcessFiles(FileTree())
     files.cwd = "/home"
-    shell = Shell(standard_programs(None, "here", str), files, {}, unsupported.append)
+    shell = Shell(standard_programs(None, "here", str), files, {}, unsupported.append, name="../script")
     code = run_to_completion(shell.run(script, Streams(output.extend, bytearray().extend, read_nothing), ("script", 1)))
     return ShellResult(code, output.decode(errors="replace"), tuple(unsupported))
 

@@ -422,7 +422,10 @@ async def wc(call: ProgramCall) -> int:
 
 async def sort(call: ProgramCall) -> int:
     options, paths = split_options(call.words, "tk", "runV")
-    lines = sorted(await _read_lines(call, paths))
+    lines = await _read_lines(call, paths)
+    if {"n", "u"} <= options.keys():  # Only the first line with each number is kept.
+        lines = [*{to_number(line): line for line in reversed(lines)}.values()]
+    lines.sort()
     if "V" in options:
         lines.sort(key=lambda line: re.sub(r"\d+", lambda digits: digits[0].zfill(20), line))
     lines.sort(key=to_number if "n" in options else lambda _: 0)
@@ -615,16 +618,24 @@ async def read(call: ProgramCall) -> int:
         lines = content.decode(errors="replace").splitlines(keepends="t" not in options)
         shell.arrays[[*names, "MAPFILE"][0]] = {str(index): value for index, value in enumerate(lines)}
         return 0
+    if "r" not in options and "\\" in text:
+        raise Unknown("read without -r, with a backslash in its input: not supported by the lab")
     if isinstance(source, Input):
         source.left = rest
     blanks, others = "".join(filter(str.isspace, separators)), re.escape(re.sub(r"\s", "", separators))
     between = "|".join([rf"[{blanks}\0]*[{others}\0][{blanks}\0]*", rf"[{blanks}\0]+"])
-    parts = re.split(between, text.strip(blanks), maxsplit=max(0, len(names) - 1)) if text.strip(blanks) else []
+    stripped = text.strip(blanks)
+    parts = re.split(between, stripped)
+    if not parts[-1]:  # A separator ends a field, so no empty field follows the last one.
+        parts.pop()
     if "a" in options:
         shell.arrays[options["a"]] = {str(index): value for index, value in enumerate(parts)}
+    elif not names:
+        shell.variables["REPLY"] = text
     else:
-        parts = parts if names[1:] else [text.strip(blanks)]
-        shell.variables |= zip(names or ["REPLY"], [*parts, *[""] * len(names)], strict=False)
+        if len(parts) > len(names):  # The last variable gets the rest of the line.
+            parts = re.split(between, stripped, maxsplit=len(names) - 1) if names[1:] else [stripped]
+        shell.variables |= zip(names, [*parts, *[""] * len(names)], strict=False)
     return int(not end)
 
 
@@ -642,6 +653,8 @@ def _evaluate_test(call: ProgramCall, args: list[str]) -> bool:
     for connector, combine in (("-o", any), ("-a", all)):
         if connector in args[1:-1]:
             index = args.index(connector)
+            if args[:index] in (["-n"], ["-z"]):  # The connector may be the operand, depending on what follows it.
+                raise KeyError(connector)
             return combine([_evaluate_test(call, args[:index]), _evaluate_test(call, args[index + 1 :])])
     files = call.shell.files
     if args[:1] == ["!"]:
@@ -651,12 +664,16 @@ def _evaluate_test(call: ProgramCall, args: list[str]) -> bool:
     if len(args) == 2:
         if args[0] in ("-n", "-z"):  # The text may be too long for a file name.
             return bool(args[1]) is (args[0] == "-n")
+        if not args[0].startswith("-"):
+            raise ValueError(args[0])
+        if not args[1]:  # The lab would resolve an empty path to the working directory.
+            return False
         exists = files.exists(args[1])
         results = {"-d": files.is_folder(args[1]), "-e": exists}
         results |= dict.fromkeys(("-r", "-w", "-x"), exists) | dict.fromkeys(("-f", "-S"), files.is_file(args[1]))
         if args[0] == "-s":
-            return results["-f"] and files.read(args[1]) != b""
-        return args[0] not in ("-t", "-L") and args[0][0] == "-" and results[args[0]]
+            return results["-d"] or (results["-f"] and files.read(args[1]) != b"")
+        return args[0] not in ("-t", "-L") and results[args[0]]
     left, operator, right = args
     if operator in ("=", "==", "!="):
         return (left == right) is (operator != "!=")
@@ -677,7 +694,10 @@ async def set_(call: ProgramCall) -> int:
     while args and re.fullmatch(r"[-+][a-zA-Z]+", args[0]):
         word = args.pop(0)
         long = args.pop(0) if "o" in word else ""
-        flags = {*word[1:], {"errexit": "e", "nounset": "u", "allexport": "a"}.get(long, long)}
+        flags = {
+            *word[1:],
+            {"errexit": "e", "nounset": "u", "allexport": "a", "errtrace": "E", "noglob": "f"}.get(long, long),
+        }
         shell.options = shell.options | flags if word[0] == "-" else shell.options - flags
     if args:
         shell.parameters = args[args[0] == "--" :]
@@ -734,9 +754,14 @@ async def xargs(call: ProgramCall) -> int:
     )
     options, args = split_options(args[:index], "InL", "rt")[0], args[index:] or ["echo"]
     text, count = (await call.streams.read()).decode(), int(options.get("n") or options.get("L") or 0)
-    items = [line.strip() for line in text.splitlines() if line.strip()] if "I" in options else shlex.split(text)
+    items = [line.lstrip() for line in text.splitlines() if line.strip()] if "I" in options else shlex.split(text)
     if "I" in options:
         commands = [[word.replace(options["I"], item) for word in args] for item in items]
+    elif "L" in options:
+        rows = re.sub(r"[ \t]\n", " ", text).splitlines()  # A trailing blank continues the line.
+        rows = [row for row in rows if row.strip()]
+        commands = [args + shlex.split(" ".join(rows[index : index + count])) for index in range(0, len(rows), count)]
+        commands = commands or [args] * ("r" not in options)
     else:
         commands = [
             args + items[index : index + (count or len(items))] for index in range(0, len(items), count or 1 << 30)

@@ -64,6 +64,10 @@ def apply_printf(template: str, values: list[str]) -> str:
             raise Unknown(f"printf {spec[0]}: not supported by the lab")
         if spec[2] in "sb":
             return f"%{spec[1]}s" % (unescape(value) if spec[2] == "b" else value)
+        if spec[2] in "di" and not re.fullmatch(r"\s*[-+]?(?:0|[1-9]\d*)|", value):
+            raise Unknown(
+                f"printf {spec[0]} with {value[:80]}, which is not a decimal integer: not supported by the lab"
+            )
         return "%" if spec[2] == "%" else spec[0] % to_number(value)
 
     return re.sub(r"%([-\d.]*)(.)", substitute, template)

@@ -9,10 +9,11 @@ import asyncio
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
+from itertools import pairwise
 from typing import NamedTuple
 
 from tree_sitter import Node
@@ -194,6 +195,11 @@ def _redirect_nodes(node: Node) -> tuple[Node, ...]:
 @lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
 def _split_command(node: Node) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
     """Return the words and the variable assignments of a command."""
+    source = node.text or b""
+    for left, right in pairwise(node.children):
+        # The grammar silently drops some words, such as the dash in `- {1..3}`.
+        if source[left.end_byte - node.start_byte : right.start_byte - node.start_byte].replace(b"\\\n", b"").strip():
+            raise Unknown(f"{grammar.node_source(node)[:80]}: not supported by the built-in shell")
     words = (_child_by_field(node, "name"), *node.children_by_field_name("argument"))
     return words, tuple(child for child in node.named_children if child.type == "variable_assignment")
 
@@ -207,6 +213,13 @@ def _find_handler(node: Node) -> str:
     if not hasattr(Shell, name) or (node.next_sibling and node.next_sibling.type == "&"):
         raise Unknown(f"{text[:80]}: not supported by the built-in shell")
     return name
+
+
+def _has_brace_expansion(assignment: Node) -> bool:
+    """Return whether the value has unquoted braces, which bash expands in an argument of ``export`` or ``local``."""
+    value = assignment.child_by_field_name("value")
+    parts = [] if value is None or value.type == "array" else [value, *value.children]
+    return any(part.type == "brace_expression" or (part.type == "word" and part.text == b"{") for part in parts)
 
 
 def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
@@ -257,6 +270,7 @@ class Shell:
     captured: bool = False
     """Whether the shell is running a command substitution."""
     _origin: tuple[str, int] = ("", 0)
+    _has_expansion_error: bool = field(default=False, init=False)
     _shadowed_variables: list[tuple[str, str | None, dict[str, str] | None]] = field(default_factory=list)
     """The name, value and array of each variable that ``local`` or ``NAME=value COMMAND`` shadows."""
 
@@ -276,10 +290,13 @@ class Shell:
     async def run_to_exit(self, work: Awaitable[int], streams: Streams) -> int:
         """Await ``work``, run the EXIT trap, and return the shell's exit code."""
         try:
-            self.last_exit_code = await work
+            code = await work
         except Ended as ended:
-            self.last_exit_code = ended.code
-        code, trap, self.traps = self.last_exit_code, self.traps.get("EXIT"), {}
+            code = ended.code
+        return await self._run_exit_trap(code, streams)
+
+    async def _run_exit_trap(self, code: int, streams: Streams) -> int:
+        self.last_exit_code, trap, self.traps = code, self.traps.get("EXIT"), {}
         try:
             if trap:
                 await self.include(trap, streams)
@@ -357,6 +374,22 @@ class Shell:
                 self.variables |= {} if value is None else {name: value}
                 self.arrays |= {} if array is None else {name: array}
 
+    def _list_inherited_traps(self) -> Mapping[str, str]:
+        """Return the traps that apply in a subshell. Only ERR does, and only after ``set -E``."""
+        return {"ERR": self.traps["ERR"]} if "E" in self.options and "ERR" in self.traps else {}
+
+    @contextmanager
+    def _function_traps(self) -> Iterator[None]:
+        """Suspend the ERR trap during a function call, unless ``set -E`` makes functions inherit it."""
+        suspended = {} if "E" in self.options or "ERR" not in self.traps else {"ERR": self.traps["ERR"]}
+        if suspended:
+            self.traps = {signal: text for signal, text in self.traps.items() if signal != "ERR"}
+        try:
+            yield
+        finally:
+            if suspended and not self.traps.get("ERR"):
+                self.traps = {**self.traps, **suspended}
+
     def _shadow_variable(self, name: str) -> None:
         self._shadowed_variables.append((name, self.variables.get(name), self.arrays.get(name)))
 
@@ -370,7 +403,7 @@ class Shell:
     async def _substitute_command(self, streams: Streams, node: Node) -> str:
         """Return the output of ``$(...)``. For ``<(...)``, return the path of a file that contains the output."""
         inner, output = self.create_subshell(), bytearray()
-        inner.options, inner.captured = self.options - {"e"}, True
+        inner.options, inner.captured, inner.traps = self.options - {"e"}, True, self._list_inherited_traps()
         streams = replace(streams, out=self._buffer_writer(output))
         if node.children[0].type == ">(":
             return "/dev/stdout"
@@ -424,6 +457,11 @@ class Shell:
                 if any(re.match(r"\d*<(?!>)", grammar.node_source(redirect)) for redirect in redirects):
                     raise Unknown("exec with input redirection: not supported by the built-in shell")
                 self.last_exit_code = 0
+            elif redirects and kind == "command":
+                # Bash expands the words before it truncates a file, so `echo $(cat f) >f` reads the old content.
+                argv = await self._create_expander(streams).expand_fields(_split_command(node)[0])
+                run = partial(self._run_command, node, argv)
+                self.last_exit_code = await self._run_with_redirects(run, streams, redirects)
             elif redirects:
                 self.last_exit_code = await self._run_with_redirects(partial(method, node), streams, redirects)
             else:
@@ -431,7 +469,7 @@ class Shell:
             if (
                 self.last_exit_code
                 and not self.tested
-                and (kind in _SIMPLE_STATEMENT_TYPES or text[:2] == "((")
+                and (kind in _SIMPLE_STATEMENT_TYPES or (kind == "compound_statement" and text[:2] == "(("))
                 and text[0] != "!"
             ):
                 if "ERR" in self.traps:
@@ -440,6 +478,7 @@ class Shell:
                 if "e" in self.options:
                     raise Ended(self.last_exit_code)
         except Unset as unset:
+            self._has_expansion_error = True
             streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
             self.last_exit_code = self.watcher.fail(self, Ended(1))
         except (ArithmeticError, re.error, KeyError, RecursionError):
@@ -462,7 +501,11 @@ class Shell:
         return await self._run_statements(node.children, streams)
 
     async def _subshell(self, node: Node, streams: Streams) -> int:
+        text = grammar.node_source(node)
+        if text.startswith("((") and text.endswith("))"):  # The grammar reads some arithmetic as nested subshells.
+            return await self._compound_statement(node, streams)
         inner = self.create_subshell()
+        inner.traps = self._list_inherited_traps()
         return await inner.run_to_exit(inner._run_statements(node.children, streams), streams)
 
     async def _negated_command(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
@@ -496,6 +539,8 @@ class Shell:
             code = await inner.run_to_exit(
                 inner._statement(part, part_streams, redirects if is_last else ()), part_streams
             )
+            if inner._has_expansion_error and "EXIT" in self.traps:  # Bash may run the trap inside the pipeline.
+                raise Unknown("an unset variable in a pipeline, with an EXIT trap: not supported by the built-in shell")
             if paused and watcher.taken <= paused:
                 codes[-1] = 141  # SIGPIPE
             codes.append(int(not code) if negated and not codes else code)
@@ -511,9 +556,16 @@ class Shell:
         try:
             for redirect in redirects:
                 for inner in (redirect, *_redirect_nodes(redirect)):
-                    streams = await self._redirect(inner, streams, buffers)
+                    try:
+                        streams = await self._redirect(inner, streams, buffers)
+                    except Unset as unset:  # Whether bash exits depends on whether the command is a builtin.
+                        raise Unknown(f"{unset}, in a redirection: not supported by the built-in shell") from None
             try:
                 return await work(streams)
+            except Ended as ended:
+                if not isinstance(ended, Returned) and "EXIT" in self.traps:  # The redirects also apply to the trap.
+                    ended.code = await self._run_exit_trap(ended.code, streams)
+                raise
             finally:
                 for path, content in buffers.items():
                     self.files.write(path, bytes(content))
@@ -531,6 +583,8 @@ class Shell:
     async def _redirect(self, node: Node, streams: Streams, buffers: dict[str, bytearray]) -> Streams:
         expander, parts = self._create_expander(streams), {child.type: child for child in node.named_children}
         targets = node.children_by_field_name("destination")
+        if re.search(r"\$\{\w+:?=", grammar.node_source(node)):  # Bash keeps the value only for a builtin.
+            raise Unknown("${NAME:=value} in a redirection: not supported by the built-in shell")
         if node.type == "herestring_redirect":
             return replace(streams, read=Input(f"{await expander.text(node.named_children[-1])}\n".encode()))
         if len(targets) > 1 or (node.type == "heredoc_redirect" and not all(map(_HEREDOC_PART.search, parts))):
@@ -554,6 +608,9 @@ class Shell:
                 raise NoFile("No such file or directory")
             before = as_bytes(self.files.read(path)) if operator.endswith(">>") and self.files.is_file(path) else b""
             writer = self._buffer_writer(buffers.setdefault(path, bytearray(before)))
+            if not before:
+                with suppress(NotSimulated):  # A simulated database file cannot be empty, so it is replaced at the end.
+                    self.files.write(path, b"")
         out, err = (
             (writer if number == "1" else streams.out),
             (writer if number == "2" or operator[0] == "&" else streams.err),
@@ -631,7 +688,10 @@ class Shell:
             self.unexported_variables |= {name}
         if value is not None and value.type == "array":
             array = dict(self.values(name)) if adds else {}
-            for item in _child_nodes(value):
+            items = _child_nodes(value)
+            if any(left.end_byte == right.start_byte for left, right in pairwise(items)):
+                raise Unknown(f"{grammar.node_source(node)[:80]}: not supported by the built-in shell")
+            for item in items:
                 if pair := re.fullmatch(r"\[(.*?)\]=(.*)", grammar.node_source(item), re.DOTALL):
                     array[await expander.evaluate_subscript(name, pair[1])] = remove_quote_marks(
                         await expander.expand_text(pair[2])
@@ -666,6 +726,8 @@ class Shell:
                 if child.type.startswith("variable")
                 else await self._create_expander(streams).text(child)
             )
+            if child.type == "variable_assignment" and _has_brace_expansion(child):
+                raise Unknown(f"{keyword} {text[:80]}: not supported by the built-in shell")
             name, equals, value = re.split(r"(\+?=|$)", text, maxsplit=1)
             is_local = keyword == "local" or (keyword in ("declare", "typeset") and "g" not in flags)
             if is_local:
@@ -720,6 +782,8 @@ class Shell:
             groups = [match[0], *match.groups("")] if match else []
             self.arrays["BASH_REMATCH"] = {str(index): group for index, group in enumerate(groups)}
             return bool(match)
+        if operator in ("<", ">"):
+            return texts[0] < texts[2] if operator == "<" else texts[0] > texts[2]
         if operator.startswith("-"):
             texts = [
                 str(await expander.evaluate_arithmetic(texts[0])),
@@ -731,8 +795,11 @@ class Shell:
     # -- commands -----------------------------------------------------------------------------------------------
 
     async def _command(self, node: Node, streams: Streams) -> int:
-        words, assignments = _split_command(node)
-        argv = await self._create_expander(streams).expand_fields(words)
+        argv = await self._create_expander(streams).expand_fields(_split_command(node)[0])
+        return await self._run_command(node, argv, streams)
+
+    async def _run_command(self, node: Node, argv: list[str], streams: Streams) -> int:
+        assignments = _split_command(node)[1]
         if not assignments:
             return await self.call(argv, streams) if argv else 0
         with self._variable_scope(), self._override_attributes(unexported_variables=self.unexported_variables):
@@ -749,7 +816,8 @@ class Shell:
             raise Unknown(f"{name}: maximum call depth exceeded")
         if functions and name in self.functions:
             file, line, node = self.functions[name]
-            with self._variable_scope(), self._override_attributes(parameters=rest, _origin=(file, line)):
+            overrides = self._override_attributes(parameters=rest, _origin=(file, line))
+            with self._variable_scope(), self._function_traps(), overrides:
                 try:
                     return await self._statement(_child_by_field(node, "body"), streams, _redirect_nodes(node))
                 except Returned as returned:
