@@ -96,6 +96,7 @@ class ReplayArguments:
         command_line: The complete command line.
         stubs: The values of ``--stub``.
         members: The stated size of a cluster whose node names come from the file, or 0.
+        uses_sandbox: Whether a script must run in the sandbox, even if the built-in interpreter supports it.
     """
 
     subject: str
@@ -108,6 +109,7 @@ class ReplayArguments:
     command_line: str = ""
     stubs: tuple[str, ...] = ()
     members: int = 0
+    uses_sandbox: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,6 +83,7 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     is_from_file = is_script or replay_arguments.subject != subject(case)
     line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.wanted.subject_arguments)]
     line += ["--as-is"] if is_script else []
+    line += ["--use-sandbox"] if replay_arguments.uses_sandbox else []
     for stub in replay_arguments.stubs:
         line += ["--stub", stub]
     if replay_arguments.node:

@@ -90,6 +90,7 @@ class GateSettings:
         selection: The fault types and the share of the cases to run.
         pool: An executor, such as Dask's, that runs the cases instead of ``jobs`` local processes.
         on_first_failure: A callback that receives the number and the result of the first failed run.
+        checks_against_bash: Whether the first run of an interpreted script is repeated in real bash.
     """
 
     budget: float | None = 60.0
@@ -108,6 +109,7 @@ class GateSettings:
     on_first_failure: Callable[[int, RunSummary], None] = _ignore_failure
     is_budget_strict: bool = True
     other_profiles: tuple[Versions, ...] = ()
+    checks_against_bash: bool = True
 
     def is_expired(self, started_at: float, share: float = 1.0) -> bool:
         """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.

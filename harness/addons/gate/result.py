@@ -11,6 +11,7 @@ from harness.addons.gate._exemptions import CANNOT_RESUME
 from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate._lint_levels import demote_guesses
 from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
+from harness.addons.gate._scripts.bash_check import BashCheck
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -212,6 +213,8 @@ class GateResult:
     """The fault-free runs on the releases that do not decide the verdict."""
     untested_hazards_reason: str = ""
     """The reason why a program had no run with a known hazard, or ""."""
+    bash_check: BashCheck | None = None
+    """The check of the interpreter against real bash, or None if the interpreter did not run a shell script."""
 
     @property
     def is_sample(self) -> bool:

@@ -16,6 +16,13 @@ from pathlib import Path
 from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
 from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate._scripts.backups import check_backups
+from harness.addons.gate._scripts.bash_check import (
+    BashCheck,
+    describe_bash_check,
+    is_sandbox_required,
+    serialize_bash_check,
+)
+from harness.addons.gate._scripts.bash_comparison import HAS_PLACEHOLDERS, check_against_bash
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
@@ -29,7 +36,13 @@ from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.program import find_named_nodes, infer_program_cluster, may_hide_node_names
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SERVER_STOP_SECONDS, ScriptRun, run_script
+from harness.addons.runbooks.execution.script_run import (
+    INTERPRETED,
+    SANDBOX,
+    SERVER_STOP_SECONDS,
+    ScriptRun,
+    run_script,
+)
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import decode, interpreter_command, read_bytes
@@ -164,6 +177,22 @@ class Script:
             )  # fmt: skip
         return replace(run, max_stall=case.max_stall)
 
+    def run_checked(self, case: Case, stopped: Callable[[], bool]) -> tuple[Script, ScriptRun, BashCheck | None]:
+        """Run the fault-free ``case``. If the interpreter ran a shell script, check its result against real bash.
+
+        Return the script to use for all further runs, the run to evaluate, and the result of the check, if any.
+        """
+        first = self.run(case, stopped)
+        text = (self.data or read_bytes(self.path)).decode(errors="replace")
+        is_shell_script = interpreter_command(self.path, text)[:1] in (["bash"], ["sh"])
+        if is_shell_script and self.home is not None:
+            return self, first, HAS_PLACEHOLDERS
+        if not is_shell_script or first.way != INTERPRETED or first.stopped:
+            return self, first, None
+        in_sandbox = replace(self, way=SANDBOX)
+        first, check = check_against_bash(first, partial(in_sandbox.run, case), stopped)
+        return in_sandbox if is_sandbox_required(check) else self, first, check
+
     def make_rerun_callback(self, case: Case, stopped: Callable[[], bool] = never) -> RerunCallback:
         """Return a callback that reruns ``case`` without its faults."""
         return lambda spec, last: self.run(replace(case, spec=spec, hits=()), stopped, last)
@@ -190,6 +219,7 @@ class ScriptResults:
     lost: tuple[PlannedFault, ...] = ()
     branches: tuple[LintFinding, ...] = ()
     stubs: tuple[Stub, ...] = ()
+    bash_check: BashCheck | None = None
 
     @property
     def all_runs(self) -> list[ScriptRun]:
@@ -312,14 +342,14 @@ def _run_for_lint(script: Script, case: Case, book: Runbook | None) -> tuple[Cas
 
 
 def lint_idle_program(
-    subject: Subject, spec: ClusterSpec, calm: ScriptRun, stopped: Callable[[], bool] = never
+    subject: Subject, spec: ClusterSpec, calm: ScriptRun, stopped: Callable[[], bool] = never, *, way: str = ""
 ) -> tuple[Runbook, list[LintFinding]] | None:
     """Lint a program that changes nothing on a healthy cluster, such as a watchdog, by running it on broken clusters.
 
     ``calm`` is its fault-free run on the healthy cluster ``spec``. Return an empty runbook and the findings. Return
     None if the program has no commands that change a cluster, or if it fails before reaching any of them.
     """
-    report = check_branches(Path(subject.file), subject.data, subject.arguments, [calm], spec, stopped)
+    report = check_branches(Path(subject.file), subject.data, subject.arguments, [calm], spec, stopped, way=way)
     if not report.reached_on and (calm.code or not report.findings):
         return None
     conditions = f"; it changes the cluster if {' or if '.join(report.reached_on)}" if report.reached_on else ""
@@ -434,7 +464,8 @@ def rehearse_script(
     """
     started_at = time.monotonic()
     with stop_on_signals() as stop:
-        baseline = script.run(case, stop)
+        script, baseline, bash_check = script.run_checked(case, stop)
+        started_at += bash_check.seconds if bash_check else 0.0  # The check does not use up the budget.
         if not stop():
             require_changes(script.path, baseline)
         notify(f"fault-free run: {summarize_run(baseline)}")
@@ -450,11 +481,12 @@ def rehearse_script(
         results = ScriptResults(
             baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost, stubs=script.stubs
         )
+        results = replace(results, bash_check=bash_check)
         if results.exit_code is not ExitCode.OK:
             return results
         data = script.data or read_bytes(script.path)
         spec = None if script.home else case.spec
-        report = check_branches(script.path, data, script.arguments, results.all_runs, spec, stop)
+        report = check_branches(script.path, data, script.arguments, results.all_runs, spec, stop, way=script.way)
         return replace(results, branches=report.findings, stopped=stop())
 
 
@@ -496,6 +528,7 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     report += _format_stub_advice(baseline)
     report += [
         f"method:  {clean(format_execution_method(tried.execution_method))}",
+        *([f"bash:    {describe_bash_check(tried.bash_check)}"] if tried.bash_check else []),
         f"result:  without faults: {summarize_run(baseline)}",
     ]
     report += [f"BROKEN:  {clean(fault)}" for fault in baseline.verdict[1]]
@@ -523,9 +556,10 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         report.append("         no run with a fault was completed. Raise --runs or --time-budget")
     for hit in tried.lost:
         report.append(f"LOST:    --at {hit}: the test process was killed (the machine may have run out of memory)")
+    replay = "--use-sandbox --at" if is_sandbox_required(tried.bash_check) else "--at"
     for hit, result in failed:
         report.append(
-            f"BROKEN:  --at {hit}: {f'line {result.line}: ' if result.line else ''}{clean(result.failures[0])}"
+            f"BROKEN:  {replay} {hit}: {f'line {result.line}: ' if result.line else ''}{clean(result.failures[0])}"
         )
     return report
 
@@ -563,6 +597,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "script": name,
         "verdict": VERDICTS[tried.exit_code],
         "way": tried.execution_method,
+        "bashCheck": serialize_bash_check(tried.bash_check),
         "stubs": [asdict(stub) for stub in tried.stubs],
         "runs": 1 + len(tried.hurt),
         "places": tried.total,

@@ -100,11 +100,14 @@ def gate_program(
         fault_free.append(StageCase("calm", shape, case))
     first_case = fault_free[0].case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
+    script = runner.script
     as_is.require_lab_dependencies(subject, runner.first)
     hazards = list(_generate_hazard_cases(subject, runner.first, fault_free[0]))
     fault_free[1:1] = hazards
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
-    run_baseline = None if baseline is None else ProgramBaseline(baseline, first_case, settings.should_stop)
+    run_baseline = None
+    if baseline is not None:
+        run_baseline = ProgramBaseline(baseline, first_case, settings.should_stop, way=script.way)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
     faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
     result = runner.run_stages(
@@ -149,12 +152,14 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     """
     started_at, path = settings.clock(), Path(subject.file)
     case = Case(SCRIPT_REQUEST, infer_program_lab(subject))
-    baseline = Script(path, subject.arguments, subject.data).run(case, settings.should_stop)
-    idle = None if baseline.changes else as_is.lint_idle_program(subject, case.spec, baseline, settings.should_stop)
+    script, baseline, bash_check = Script(path, subject.arguments, subject.data).run_checked(case, settings.should_stop)
+    if baseline.changes:
+        return None
+    idle = as_is.lint_idle_program(subject, case.spec, baseline, settings.should_stop, way=script.way)
     if idle is None:
         return None
     no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
-    return replace(no_runs, findings=tuple(idle[1]), way=idle[0].way, is_idle=True)
+    return replace(no_runs, findings=tuple(idle[1]), way=idle[0].way, bash_check=bash_check, is_idle=True)
 
 
 def gate_runbook(
@@ -249,12 +254,18 @@ class _ScriptRunner:
     """Runs the gate's test cases for one script or runbook.
 
     The constructor runs the fault-free test case ``case`` and stores the result in ``first``. That run reveals the
-    changes that the script makes to the cluster, which are the points at which faults are injected.
+    changes that the script makes to the cluster, which are the points at which faults are injected. It is also
+    checked against real bash, and ``script`` has the execution method that this check selected.
     """
 
     def __init__(self, subject: Subject, script: Script, case: Case, settings: GateSettings, notify: Notify) -> None:
-        self._subject, self._script, self._settings, self._started_at = subject, script, settings, settings.clock()
-        self.first = script.run(case, settings.should_stop)
+        self._subject, self._settings, self._started_at = subject, settings, settings.clock()
+        if settings.checks_against_bash:
+            self.script, self.first, self._bash_check = script.run_checked(case, settings.should_stop)
+        else:
+            self.script, self.first, self._bash_check = script, script.run(case, settings.should_stop), None
+        if self._bash_check is not None:
+            self._started_at += self._bash_check.seconds  # The check does not use up the budget.
         if not settings.should_stop():
             as_is.require_changes(script.path, self.first)
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
@@ -319,8 +330,9 @@ class _ScriptRunner:
         """
         subject, runs = self._subject, [self.first, *self._results.values()]
         if result.verdict != FAILED and self.first.misled == inf and not self._settings.should_stop():
+            script, should_stop = self.script, self._settings.should_stop
             report = check_branches(
-                self._script.path, subject.data, self._script.arguments, runs, spec, self._settings.should_stop
+                script.path, subject.data, script.arguments, runs, spec, should_stop, way=script.way
             )
             result.findings += report.findings
 
@@ -387,13 +399,14 @@ class _ScriptRunner:
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others
             else self.first.way,
+            bash_check=self._bash_check,
         )
 
     def _may_leave_incomplete(self, case: Case) -> bool:
         return bool(self._results[case].code) and not self._settings.strict
 
     def _run(self, case: Case) -> RunSummary:
-        return summarize_script_run(case, self._script.run(case, self._settings.should_stop))
+        return summarize_script_run(case, self.script.run(case, self._settings.should_stop))
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
         settings = self._settings
@@ -404,16 +417,14 @@ class _ScriptRunner:
                 self._results[case] = self.first
                 yield summarize_script_run(case, self.first)
         pool = settings.pool
-        for case, result in campaign(
-            self._script.run, cases, settings.jobs, settings.should_stop, until, executor=pool
-        ):
+        for case, result in campaign(self.script.run, cases, settings.jobs, settings.should_stop, until, executor=pool):
             if result is not None and not result.stopped:
                 self._results[case] = result
                 yield summarize_script_run(case, result)
 
     def _with_cause(self, failure: FailureMode) -> FailureMode:
         case = failure.shortest_run.case
-        result, rerun = self._results[case], self._script.make_rerun_callback(case, self._settings.should_stop)
+        result, rerun = self._results[case], self.script.make_rerun_callback(case, self._settings.should_stop)
         change = (
             result.suspect_change if case.hits else find_causing_change(self._subject, case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")

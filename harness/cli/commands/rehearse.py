@@ -204,6 +204,7 @@ _options = combine_options(
     is_flag=True,
     help="Run the script PLAN without analyzing it, in a sandbox with a simulated API server (see `ovnswap lab -h`).",
 )
+@click.option("--use-sandbox", is_flag=True, help="With --as-is, use real bash instead of the built-in interpreter.")
 @click.option(
     "--check",
     type=FILE,
@@ -219,6 +220,8 @@ def saved(
 ) -> None:
     """Rehearse a saved plan or a runbook in a matching lab."""
     select_stubs(context, [file])
+    if context.params["use_sandbox"] and (node or not as_is):
+        raise BadInput("--use-sandbox applies only to a script that runs as written", todo="use --as-is without --node")
     if as_is:
         _run_as_is(context, file, verb, node)
         return
@@ -463,6 +466,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             context.meta[ARGUMENTS],
             stubs=tuple(map(str, script.stubs)),
             members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
+            uses_sandbox=context.params["use_sandbox"],
         )
         _report_releases(case.spec.versions)
         text, code = as_is.run_script_once(script, case, replay_arguments, options.form)

@@ -50,11 +50,11 @@ class ProgramBaseline:
     """The runner for a baseline that is a program. It repeats only fault-free cases.
 
     The constructor runs the procedure's first case ``case``, and raises :class:`UnusableBaseline` if that fails to
-    test the baseline.
+    test the baseline. ``way`` is the procedure's required execution method, which keeps their timing comparable.
     """
 
-    def __init__(self, baseline: Subject, case: Case, should_stop: Callable[[], bool]) -> None:
-        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data)
+    def __init__(self, baseline: Subject, case: Case, should_stop: Callable[[], bool], *, way: str = "") -> None:
+        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data, way)
         try:
             self._spec = infer_program_lab(baseline)
             self._first_case = case

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate._scripts.bash_check import is_sandbox_required
 from harness.addons.gate._scripts.program_lab import infer_program_lab
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation._verdicts import GateVerdict, limit_settings
@@ -71,7 +72,10 @@ def score_script_mutants(
         )
     ]
     limited = limit_settings(replace(settings, should_stop=is_expired), _RUN_LIMIT)
-    original = GateVerdict.from_result(gate_program(subject, replace(limited, jobs=settings.jobs)))
+    result = gate_program(subject, replace(limited, jobs=settings.jobs))
+    original = GateVerdict.from_result(result)
+    # A run in the sandbox is slow, so check the mutants only if the interpreter is wrong about the original.
+    limited = replace(limited, checks_against_bash=is_sandbox_required(result.bash_check))
     if settings.jobs > 1:  # The caller's stop condition cannot be sent to a worker process.
         limited = replace(limited, should_stop=is_cancelled)
     evaluate = partial(_evaluate_mutant, subject, case, limited, original)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from textwrap import shorten
 
+from harness.addons.gate._scripts.bash_check import BashOutcome
 from harness.addons.gate._untested_releases import describe_versions, name_versions
 from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
@@ -103,6 +104,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
         yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:
         yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
+    if (check := result.bash_check) is not None and check.outcome is BashOutcome.NOT_CHECKED:
+        yield Remark("limits", f"not checked against bash: {check.fix or 'see -v'}", "no bash check (see -v)")
     if result.untested_hazards_reason:
         yield Remark("limits", f"no hazard runs: {result.untested_hazards_reason}", "no hazard runs")
     if result.waived_steps:

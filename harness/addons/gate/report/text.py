@@ -12,6 +12,12 @@ from typing import Any
 from harness.addons.gate._baselines.approvals import APPROVALS_FILE, ComparisonFinding
 from harness.addons.gate._cases.selection import ALL_CASES
 from harness.addons.gate._config import CONFIG_FILE
+from harness.addons.gate._scripts.bash_check import (
+    describe_bash_check,
+    is_sandbox_required,
+    list_bash_caveats,
+    serialize_bash_check,
+)
 from harness.addons.gate._untested_releases import describe_tested_releases, describe_versions, find_untested_branches
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
@@ -76,6 +82,8 @@ def _format_briefly(result: GateResult) -> Iterator[str]:
         yield from format_remarks([*filter(None, [describe_tested(result)]), *list_run_warnings(result)])
     yield f"verdict: {format_verdict(result.verdict)}: {label}: {outcome}"
     yield from conclusion_lines(result)
+    if result.verdict == PASSED and is_sandbox_required(result.bash_check):
+        yield from _bash_caveat_lines(result)
     yield suggest_next_command(result)
 
 
@@ -96,6 +104,11 @@ def _evidence_lines(result: GateResult) -> Iterator[str]:
         yield from format_step_changes(result)
     if result.not_run_reason:
         yield format_not_run(result)
+    yield from _bash_caveat_lines(result)
+
+
+def _bash_caveat_lines(result: GateResult) -> list[str]:
+    return [f"bash: {text}" for text in list_bash_caveats(result.bash_check)]
 
 
 def conclusion_lines(result: GateResult) -> list[str]:
@@ -191,6 +204,8 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         yield format_not_run(result)
     if result.way:
         yield f"method: {clean(format_execution_method(result.way))}"
+    if result.bash_check is not None:
+        yield f"bash: {describe_bash_check(result.bash_check)}"
     if not result.stages:
         return
     stop_reason = f"; {result.incomplete_reason}" if result.incomplete_reason else ""
@@ -286,6 +301,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(f"the difference from the baseline is approved in {result.approval}")
     if tested := describe_tested(result):
         limits.append(f"tested with {tested.text}")
+    limits += list_bash_caveats(result.bash_check)
     return [*limits, *(f"warning: {remark.text}" for remark in list_run_warnings(result))]
 
 
@@ -500,6 +516,7 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         arguments=tested.arguments,
         stubs=tuple(map(str, tested.stubs)),
         members=tested.stated_members if case.spec.nodes else 0,
+        uses_sandbox=is_sandbox_required(result.bash_check),
     )
 
 
@@ -530,6 +547,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "planDigest": result.digest,
         "verdict": result.verdict,
         "way": result.way or None,
+        "bashCheck": serialize_bash_check(result.bash_check),
         "stubs": [asdict(stub) for stub in result.subject.stubs],
         "notRun": result.not_run_reason or None,
         "refused": [asdict(command) for command in result.refused],
