@@ -84,7 +84,7 @@ def _compare_runs(interpreted: ScriptRun, real: ScriptRun, *, is_interrupted: bo
     difference = find_first_difference(interpreted, real)
     if not difference:
         return BashCheck(BashOutcome.SAME)
-    # If the sandbox could not run a command, the difference is no evidence against the interpreter.
+    # If the sandbox could not run a command, the difference does not show that the interpreter is wrong.
     if missing := [name for name in real.missing_programs if name not in interpreted.missing_programs]:
         return BashCheck(BashOutcome.NOT_CHECKED, f"the sandbox cannot run {missing[0]}", f"install {missing[0]}")
     if real.misled < interpreted.misled and not interpreted.refused:

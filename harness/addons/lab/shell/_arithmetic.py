@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, MutableMapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, MutableMapping
+from typing import Protocol
 
 from harness.addons.lab.shell.expressions import Evaluator, Parser, Unknown, to_number
-
-if TYPE_CHECKING:
-    from harness.addons.lab.shell.expansion import Scope
 
 _NUMBER = re.compile(r"(?<![\w#.])\d[\w#.]*")
 _MAX_EXACT_INTEGER = 1 << 53
@@ -18,12 +15,24 @@ _AWK_ONLY_SYNTAX = re.compile(r"""["~$]|[\w)]\s+[\w(]|[=!]=[^&|?()]*[<>]""")
 """Strings, matches, fields and concatenation, and ``a == b < c``, in which bash evaluates ``<`` first."""
 
 
-def evaluate_integer(text: str, shell: Scope) -> int:
+class _Scope(Protocol):
+    """The part of a shell that arithmetic needs."""
+
+    variables: dict[str, str]
+    arrays: dict[str, dict[str, str]]
+    associative_arrays: frozenset[str]
+
+    def values(self, name: str) -> Mapping[str, str]: ...
+    def missing(self, name: str) -> str: ...
+    def check_size_limits(self, size: int, length: int = 0) -> None: ...
+
+
+def evaluate_integer(text: str, shell: _Scope) -> int:
     """Evaluate the expanded arithmetic expression ``text``. Raise :class:`Unknown` if it is not supported."""
     unsupported = Unknown(f"{text[:80]}: not supported by the built-in shell")
     if _AWK_ONLY_SYNTAX.search(text):
         raise unsupported
-    parser = Parser(_NUMBER.sub(lambda number: str(parse_integer(number[0])), text).strip() or "0")
+    parser = Parser(_NUMBER.sub(lambda number: str(_parse_integer(number[0])), text).strip() or "0")
     tree = parser.parse_expression()
     if parser.next:
         raise unsupported
@@ -33,7 +42,7 @@ def evaluate_integer(text: str, shell: Scope) -> int:
     return result
 
 
-def parse_integer(text: str) -> int:
+def _parse_integer(text: str) -> int:
     """Convert an integer constant, in which a leading zero selects octal. Raise :class:`Unknown` for other text."""
     for pattern, base in ((r"([-+]?0[0-7]*)", 8), (r"([-+]?[1-9]\d*)", 10), (r"10#(\d+)", 10), (r"0x([\da-f]+)", 16)):
         if match := re.fullmatch(pattern, text.strip(), re.IGNORECASE):
@@ -44,7 +53,7 @@ def parse_integer(text: str) -> int:
 class _Variables(MutableMapping[str, str]):
     """The shell's variables as decimal numbers. The key of an array element is ``NAME[INDEX]``."""
 
-    def __init__(self, shell: Scope) -> None:
+    def __init__(self, shell: _Scope) -> None:
         self._shell = shell
 
     def _split_key(self, key: str) -> tuple[str, str]:
@@ -60,7 +69,7 @@ class _Variables(MutableMapping[str, str]):
         value = (values.get(index or "0", "") if is_declared else self._shell.missing(name)).strip()
         if value.isidentifier():  # In arithmetic, a value can name another variable.
             return self[value]
-        return str(parse_integer(value)) if value else "0"
+        return str(_parse_integer(value)) if value else "0"
 
     def __setitem__(self, key: str, value: str) -> None:
         name, index = self._split_key(key)
