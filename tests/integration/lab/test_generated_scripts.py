@@ -78,7 +78,7 @@ def test_interpreter_supports_statement_and_matches_bash(statement: str) -> None
     "statement",
     [
         *("echo - {1..3}", "export a=n{b,c}", "list=(p`echo $a`.s)", "read a <<<'x\\y'", "printf %d 010"),
-        *("((ips > 1))", "echo $((1 == 2 < 3))", "set -u; cat <<<$unset_name", "cat <<<${b:=x}", "[ -z -o -f f ]"),
+        *("((ips > 1))", "echo $((1 == (2) < 3))", "set -u; cat <<<$unset_name", "cat <<<${b:=x}", "[ -z -o -f f ]"),
         "set -u; trap 'echo EXIT' EXIT; echo $unset_name | cat",
     ],
 )

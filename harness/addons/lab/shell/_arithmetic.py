@@ -11,7 +11,7 @@ from harness.addons.lab.shell.expressions import Evaluator, Parser, Unknown, to_
 _NUMBER = re.compile(r"(?<![\w#.])\d[\w#.]*")
 _MAX_EXACT_INTEGER = 1 << 53
 """The evaluator computes with floats, which cannot represent every larger integer."""
-_AWK_ONLY_SYNTAX = re.compile(r"""["~$]|[\w)]\s+[\w(]|[=!]=[^&|?()]*[<>]""")
+_AWK_ONLY_SYNTAX = re.compile(r"""["~$]|[\w)]\s+[\w(]|[=!]=[^&|?]*[<>]""")
 """Strings, matches, fields and concatenation, and ``a == b < c``, in which bash evaluates ``<`` first."""
 
 
