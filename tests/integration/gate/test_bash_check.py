@@ -119,6 +119,17 @@ def test_check_ignores_polls_retries_timestamps_temporary_paths_and_new_pod_name
     assert (first.code, first.way) == (0, INTERPRETED)
 
 
+@needs_sandbox
+def test_check_ignores_options_and_wrappers_that_sandbox_records_differently() -> None:
+    script = write_script(
+        f"{ANNOTATE} first=yes --context '' --kubeconfig=/root/admin.conf",
+        f"timeout 60 sudo {ANNOTATE} second=yes",
+        "ssh -o ConnectTimeout=5 root@kube-ovn-control-plane3 'sudo reboot'",
+    )
+    _, first, check = script.run_checked(CASE, never)
+    assert (check.outcome, check.detail, len(first.changes)) == (BashOutcome.SAME, "", 3)
+
+
 def test_comparison_ignores_generated_pod_name_but_not_initial_one() -> None:
     run = write_script(f"{ANNOTATE} checked=yes").run(CASE)
 

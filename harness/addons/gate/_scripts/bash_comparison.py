@@ -25,12 +25,14 @@ MAX_CHECK_SECONDS = 120.0
 HAS_PLACEHOLDERS = BashCheck(
     BashOutcome.NOT_CHECKED,
     "only the interpreter can fill in the script's nodes",
-    "pass the nodes as arguments after --",
+    "replace placeholders, and pass arguments after --",
 )
 """The result for a script whose placeholders or target node the lab replaces."""
 
 _GENERATED_POD_NAME = re.compile(r"\b([a-z][a-z0-9-]*?)(?:-[bcdfghj-np-tv-z24-9]{6,10})?-[bcdfghj-np-tv-z24-9]{5}\b")
 """A pod name with Kubernetes' random suffix, which has no vowels. The first group is the name of the workload."""
+_CLUSTER_OPTION = re.compile(r" (?:--(?:context|kubeconfig)[= ]|'--(?:context|kubeconfig)=)\S*")
+"""An option that selects the cluster. The sandbox removes it before the lab records the command."""
 _TIME_DEPENDENT_TEXT = re.compile(
     r"""
       /tmp/\S*                                      # A temporary path.
@@ -131,7 +133,8 @@ def _identify_exec(run: ScriptRun, request: RecordedRequest) -> tuple[object, ..
 def _identify_api_write(run: ScriptRun, request: RecordedRequest) -> tuple[object, ...]:
     """Return the words of a command that writes to the API server, without the parts that depend on timing."""
     initial_pods = {pod.name for pod in run.first.pods}  # These have the same names in both runs.
-    text = _GENERATED_POD_NAME.sub(lambda name: name[0] if name[0] in initial_pods else name[1], request.typed)
+    text = _CLUSTER_OPTION.sub("", request.typed)
+    text = _GENERATED_POD_NAME.sub(lambda name: name[0] if name[0] in initial_pods else name[1], text)
     # A list of pods is ordered by their random names, so the order of the words is ignored.
     return tuple(sorted(_TIME_DEPENDENT_TEXT.sub("*", text).replace("'", "").split()))
 
