@@ -80,6 +80,7 @@ def test_interpreter_supports_statement_and_matches_bash(statement: str) -> None
         *("echo - {1..3}", "export a=n{b,c}", "list=(p`echo $a`.s)", "read a <<<'x\\y'", "printf %d 010"),
         *("((ips > 1))", "echo $((1 == (2) < 3))", "set -u; cat <<<$unset_name", "cat <<<${b:=x}", "[ -z -o -f f ]"),
         "set -u; trap 'echo EXIT' EXIT; echo $unset_name | cat",
+        "show `echo $a` `echo $a`",
     ],
 )
 def test_interpreter_reports_statement_that_it_cannot_run_like_bash(statement: str) -> None:

@@ -402,6 +402,8 @@ class Shell:
 
     async def _substitute_command(self, streams: Streams, node: Node) -> str:
         """Return the output of ``$(...)``. For ``<(...)``, return the path of a file that contains the output."""
+        if re.match(r"`[^`]*`\s*`", text := grammar.node_source(node)):  # The grammar merges `a` `b` into one command.
+            raise Unknown(f"{text[:80]}: not supported by the built-in shell")
         inner, output = self.create_subshell(), bytearray()
         inner.options, inner.captured, inner.traps = self.options - {"e"}, True, self._list_inherited_traps()
         streams = replace(streams, out=self._buffer_writer(output))
