@@ -97,6 +97,7 @@ class ReplayArguments:
         stubs: The values of ``--stub``.
         members: The stated size of a cluster whose node names come from the file, or 0.
         new_nodes: The values of ``--new-node``.
+        uses_sandbox: Whether a script must run in the sandbox, even if the built-in interpreter supports it.
     """
 
     subject: str
@@ -110,6 +111,7 @@ class ReplayArguments:
     stubs: tuple[str, ...] = ()
     members: int = 0
     new_nodes: tuple[str, ...] = ()
+    uses_sandbox: bool = False
 
 
 @dataclass(frozen=True, slots=True)
