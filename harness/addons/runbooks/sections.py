@@ -85,14 +85,10 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: st
         for procedure in procedures
     )
     are_separate = each_sets_node_ips and headings and not any(map(_REPLACEMENT_WORD_PATTERN.search, headings))
+    unclear = tuple(line for procedure in procedures for line in procedure.unclear)
+    if len(old) == 1 and old == new and procedures[0].verb == "remove" and not any(call.address_list for call in calls):
+        # The node stays in NODE_IPS, so it only loses its label to keep its pod stopped until it may rejoin.
+        return [ProcedureSection("repair", procedures[0].line, calls, unclear)]
     if len(new) > 1 or len(old) > 1 or old == new or (are_separate and requested_verb != "replace"):
         return procedures
-    return [
-        ProcedureSection(
-            "replace",
-            procedures[0].line,
-            calls,
-            tuple(line for procedure in procedures for line in procedure.unclear),
-            *new,
-        )
-    ]
+    return [ProcedureSection("replace", procedures[0].line, calls, unclear, *new)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.addons.gate.cluster_matrix import ClusterVariant, old_files_variants
+from harness.addons.gate.cluster_matrix import OLD_FILES, ClusterVariant, old_files_variants
 
 
 def list_new_node_hazards(verb: str, variants: Sequence[ClusterVariant], new_node: str) -> list[ClusterVariant]:
@@ -42,11 +42,16 @@ def list_observed_hazards(
     in which their pods stopped.
     """
     spec = variant.spec
-    if spec.down or spec.begin or spec.members < 2:
-        return []  # The leader of a broken cluster cannot be chosen.
     members = spec.node_names()[: spec.members]
+    has_new_node = new_node in spec.node_names()[spec.members :]
+    if spec.down or spec.members < 2:
+        return []
+    if spec.begin:
+        # The leader of a broken cluster cannot be chosen. Old files are created before the faults that break it.
+        has_old_files = (OLD_FILES, new_node) in spec.begin
+        return [replace(variant, node_with_old_files=new_node)] if has_new_node and not has_old_files else []
     leaders = [old_node] if old_node in members else []
-    if new_node in members or new_node not in spec.node_names():
+    if not has_new_node:
         return [replace(variant, chosen_leader=node) for node in leaders]
     # The first restart of a remaining member causes an election while the most pods are outdated.
     leaders += [node for node in stopped_nodes if node in members and node != old_node][:1]

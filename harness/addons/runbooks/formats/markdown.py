@@ -24,6 +24,7 @@ from harness.addons.runbooks.formats.source_file import Heading, SourceCommand, 
 
 _MULTILINE_START = re.compile(
     r"(?:for|while|until|if|case|function)\s|\w+\s*\(\)|.*<<-?\s*['\"\\]?\w|.*\\$|(?:.*(?:[{|]|&&)\s*)?\(?$"
+    r"|.*; *(?:do|then)\s*$"
 )
 _CODE_FENCE_PATTERN = re.compile(
     r"\s*(?:(?:[-*+]|\d+[.)])\s+)?(```+|~~~+|\{code\b|\{noformat\b|<pre\b|<syntaxhighlight\b|\[code\b)[^\w]*(\w*)"
