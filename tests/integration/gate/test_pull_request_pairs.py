@@ -52,5 +52,5 @@ def test_restart_of_two_members_is_reported_as_exposure(tmp_path, monkeypatch):
         result = run_gate("restart_members", tmp_path / str(is_twin), monkeypatch, is_twin=is_twin)
         (subject,) = json.loads(result.stdout)["subjects"]
         assert (result.exit_code, subject["way"]) == (ExitCode.OK, "played")
-        exposures.append(subject["metrics"]["secondsAtZeroTolerance"])
+        exposures.append(sum(exposure["seconds"] for exposure in subject["exposure"]))
     assert exposures[0] == 0 < exposures[1]

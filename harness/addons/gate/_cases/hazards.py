@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.addons.gate.cluster_matrix import OLD_FILES, ClusterVariant, old_files_variants
+from harness.addons.gate.cluster_matrix import ClusterVariant, old_files_variants
+from harness.rehearsal._old_files import OLD_FILES
 
 
 def list_new_node_hazards(verb: str, variants: Sequence[ClusterVariant], new_node: str) -> list[ClusterVariant]:
