@@ -36,6 +36,18 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 _P = ParamSpec("_P")
 
+MUTATING_METHODS = (
+    *("kick", "move_leadership", "label_node", "annotate_pod", "scale", "set_env", "patch_rollout", "pause", "resume"),
+    *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
+    *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
+    *("restore_rows", "stage_backup", "delete_ports"),
+    *("set_election_timer", "save_election_timer", "compact_log", "reconnect_agents"),
+)
+"""The names of the executor methods that change the cluster and that the properties can check.
+
+A lab reports each call of these methods to its observer. A monitored session rejects any other change.
+"""
+
 
 class Capability(Enum):
     """Optional features of an executor.

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
 from types import TracebackType
 
+from harness._scenario.direct_calls import DirectCalls
+from harness._scenario.effects import EffectLog
 from harness._scenario.outcome import Outcome, expected_addresses, read_end_state
-from harness._scenario.redirect import CallRedirect, is_redirected
 from harness._scenario.session import OBSERVED, ScenarioExecutor
 from harness._scenario.waits import (
     HEALTHY_TIMEOUT,
@@ -19,9 +20,11 @@ from harness._scenario.waits import (
     wait_until_healthy,
 )
 from harness.cluster import DATABASES, Database
+from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import Client, History
-from harness.errors import BadInput, WaitTimeout
+from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.executor import Capability, EventLog, LabExecutor, find_optional_method
+from harness.executors._call_reports import is_observed
 from harness.invariants import Invariant
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
@@ -35,9 +38,10 @@ _NO_PLAN = Plan("", OBSERVED, None, None, ())
 class Observation:
     """A run that is being observed. ``outcome`` is available after the ``with`` block."""
 
-    def __init__(self, session: ScenarioExecutor, redirect: CallRedirect) -> None:
+    def __init__(self, session: ScenarioExecutor, calls: DirectCalls, effects: EffectLog) -> None:
         self._session = session
-        self._redirect = redirect
+        self._calls = calls
+        self._effects = effects
         self._results: list[RunResult] = []
         self._outcome: Outcome | None = None
 
@@ -57,12 +61,16 @@ class Observation:
 
         return self.run_attempts(attempt)
 
+    def expect_no_effect(self) -> AbstractContextManager[None]:
+        """Assert that a fault or a deletion in the ``with`` block is rejected or selects nothing, and accept that."""
+        return self._effects.expect_no_effect()
+
     def run_attempts(self, execute: Callable[[ScenarioExecutor], AttemptResult]) -> RunResult:
         """Call ``execute`` with the session, and add the steps of its last attempt to the outcome."""
         __tracebackhide__ = True
-        if not self._redirect.is_active:
+        if not self._calls.is_active:
             raise BadInput("the observation has ended", todo="call run inside the with block")
-        with self._redirect.suspended():
+        with self._calls.polled_by_session():
             attempt = execute(self._session)
         if attempt.error is not None:
             raise attempt.error
@@ -110,20 +118,25 @@ def _observe(
     failure as a note.
     """
     __tracebackhide__ = True
-    if is_redirected(executor):
+    if is_observed(executor):
         todo = "use the method run of the observation for a plan"
         raise BadInput("swap and observe cannot be used inside an observe block", todo=todo)
     session = ScenarioExecutor(executor, plan, own)
-    redirect = CallRedirect(session)
-    observation, earlier_faults = Observation(session, redirect), _count_faults(executor)
+    assert session.before is not None
+    effects = EffectLog(executor, session.before, has_own_faults=plan is None)
+    calls = DirectCalls(session, effects)
+    observation, earlier_faults = Observation(session, calls, effects), _count_faults(executor)
+    is_in_block = False
     try:
         client = executor.client()
         client.start()
         try:
             _wait_for_first_row(session, client, plan)
             started = executor.now()
-            with redirect.installed():
+            with calls.observed():
+                is_in_block = True
                 yield observation
+                is_in_block = False
             steps = tuple(step for result in observation._results for step in result.outcomes)
             result = (
                 observation._results[-1] if plan is not None else RunResult(_NO_PLAN, steps, started, executor.now())
@@ -142,8 +155,9 @@ def _observe(
             expected_addresses(end.view, plan)
         session.observer.look(end.view)
     except Exception as error:
-        _explain_error(session, error)
+        _explain_error(session, error, is_own_code=is_in_block and plan is None and not isinstance(error, OvnswapError))
         raise
+    session.monitor.context.ineffective_requests = effects.list_problems()
     conditions = _classify_conditions(session, had_faults=_count_faults(executor) > earlier_faults)
     session.finish()
     _record_metrics(session, conditions, history)
@@ -181,10 +195,16 @@ def _settle(session: ScenarioExecutor, client: Client, plan: Plan | None) -> Non
         session.wait(is_settled, HEALTHY_TIMEOUT, "the cluster to recover")
 
 
-def _explain_error(session: ScenarioExecutor, error: Exception) -> None:
+def _explain_error(session: ScenarioExecutor, error: Exception, *, is_own_code: bool) -> None:
+    """Add the run's events to ``error``. If it is a Python error in the user's code, no change or fault caused it."""
     session.trace.record_crash(session.now(), error, session.observer.last)
     session.finish()
-    error.add_note(f"\n{session.explain(session.monitor.violations, [str(error) or repr(error)])}")
+    explanation = session.explain(session.monitor.violations, [str(error) or repr(error)])
+    if is_own_code:
+        problem = f"the block raised {type(error).__name__} after these events"
+        explanation = Explanation(problem, events=explanation.events)
+    if explanation.events or not is_own_code:
+        error.add_note(f"\n{explanation}")
     if session.acts and session.history is not None:
         _record_metrics(session, RunConditions.STOPPED, session.history)
 

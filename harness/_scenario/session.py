@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from _ovnswap_pytest import _step_times
-from harness.cluster import DATABASES, Database, health
+from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import StepEvent
@@ -21,9 +23,12 @@ from harness.report.scenario_runs import current_log
 from harness.runner import Progress
 from harness.runner._explain.failure import FailureExplainer
 from harness.runner._explain.trace import RunTrace
+from harness.runner.executor_wrapper import ExecutorCall
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, create_context
 from harness.util.tagged_text import tag
+
+T = TypeVar("T")
 
 OBSERVED = "observed"
 """The name in the summary of a run that has no plan of its own."""
@@ -57,6 +62,9 @@ class ScenarioExecutor(MonitoredExecutor):
     """
 
     def __init__(self, executor: LabExecutor, plan: Plan | None, own: Sequence[type[Invariant]] = ()) -> None:
+        self._lock = threading.RLock()
+        """The lock that keeps a change in one of the scenario's threads from interleaving with a poll in another."""
+        self._changing_thread: int | None = None
         recorder = RunRecorder() if current_log().records_timelines else None
         super().__init__(executor, lambda _margins: self._record_quorum_losses(), plan, recorder, own)
         self.observer.trace = self.trace = RunTrace(executor.now())
@@ -102,15 +110,32 @@ class ScenarioExecutor(MonitoredExecutor):
                 self.trace.leave_step()
                 context.reaction_seconds = 0.0
 
+    @property
+    def is_changing(self) -> bool:
+        """Whether the current thread is in the middle of a change that this session has reported."""
+        return self._changing_thread == threading.get_ident()
+
+    def perform(self, action: ExecutorCall[T]) -> T:
+        with self._lock:
+            outer, self._changing_thread = self._changing_thread, threading.get_ident()
+            try:
+                return super().perform(action)
+            finally:
+                self._changing_thread = outer
+
+    def view(self) -> ClusterView:
+        with self._lock:
+            return super().view()
+
     def inject(self, fault: Fault) -> bool:
-        self._forgive([fault])
+        self.expect_faults([fault])
         return self.inner.inject(fault)
 
     def arm(self, plan: FaultPlan) -> None:
-        self._forgive(timed.fault for timed in plan.faults)
+        self.expect_faults(timed.fault for timed in plan.faults)
         self.inner.arm(plan)
 
-    def _forgive(self, faults: Iterable[Fault]) -> None:
+    def expect_faults(self, faults: Iterable[Fault]) -> None:
         """Do not blame the scenario's changes for a quorum loss that ``faults`` explain."""
         assert self.before is not None
         names = {name for fault in faults if fault.kind not in CLEARING_FAULTS for name in fault.nodes}

@@ -27,6 +27,7 @@ from harness.cluster.names import CONTROLLER
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
+from harness.executors._call_reports import enable_call_reports
 from harness.executors._switch_watch import SwitchWatch
 from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
 from harness.executors.base import ClusterExecutor, ObjectSnapshot
@@ -78,6 +79,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
     _client: Client
 
     def __init__(self, spec: ClusterSpec, kube: Cluster, machines: R) -> None:
+        enable_call_reports(type(self))
         self.spec = spec
         self.kube = kube
         self.machines = machines

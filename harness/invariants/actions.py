@@ -5,18 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import ClusterView, Database
-
-MUTATING_METHODS = (
-    *("kick", "move_leadership", "label_node", "annotate_pod", "scale", "set_env", "patch_rollout", "pause", "resume"),
-    *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
-    *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
-    *("restore_rows", "stage_backup", "delete_ports"),
-    *("set_election_timer", "save_election_timer", "compact_log", "reconnect_agents"),
-)
-"""The names of the executor methods that change the cluster and that the properties can check.
-
-A monitored session rejects any other change.
-"""
+from harness.executor import MUTATING_METHODS as MUTATING_METHODS  # noqa: PLC0414
 
 STOP_SERVERS = "stop_servers"
 """The action that stops the servers on a node without deleting their pod, such as a reboot. Only programs have it."""

@@ -109,6 +109,8 @@ class Invariant:
     grade: ClassVar[Grade] = Grade.SAFETY
     end_grade: ClassVar[Grade | None] = None
     """The severity of violations in the end state, if it differs from ``grade``."""
+    describes_effects: ClassVar[bool] = False
+    """Whether the messages of :meth:`on_act` say that a change was made, which is false if it is then rejected."""
 
     def __init__(self, world: RunContext, tell: Callable[[Violation], None]) -> None:
         self.context = world
@@ -128,6 +130,10 @@ class Invariant:
         if key not in self._reported_keys:
             self._reported_keys.add(key)
             self._on_violation(Violation(self.id, text, database, self.context.at))
+
+    def allow_repeat(self, key: str) -> None:
+        """Forget that the violation with the key ``key`` was reported, so that a later one is not a duplicate."""
+        self._reported_keys.discard(key)
 
     def report_server_violation(self, server: ServerHistory, text: str) -> None:
         """Report a violation by ``server``, prefixing ``text`` with the server's name."""

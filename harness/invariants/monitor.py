@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 from harness.cluster import ClusterView
@@ -88,6 +89,21 @@ class Monitor:
         """Pass the response to the change ``act`` to the properties. ``answer`` is None if the outcome is unknown."""
         for hook in self._response_hooks:
             hook(act, answer)
+
+    def mark_rejected(self, violation: Violation, act: OperatorAction) -> Violation:
+        """Reword ``violation`` if it says that the rejected change ``act`` was made, and return the result.
+
+        The attempt remains a violation, because only luck prevented its effect.
+        """
+        prop = next((prop for prop in self.properties if prop.id == violation.invariant), None)
+        if prop is None or not prop.describes_effects:
+            return violation
+        prop.allow_repeat(violation.text)
+        text = f"{act.actor} tried to {act}, which was rejected but targeted a member of {violation.database}"
+        attempt = replace(violation, text=text)
+        index = self.violations.index(violation)
+        self.violations[index : index + 1] = [attempt] if all(known.text != text for known in self.violations) else []
+        return attempt
 
     def record_ending(self, ending: Ending) -> None:
         """Process the end of one execution of the plan."""

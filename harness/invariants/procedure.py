@@ -91,26 +91,26 @@ class QuorumMargin(Invariant):
 
     def on_look(self, view: ClusterView) -> None:
         if self.context.reaction_seconds:
-            self._extend_liveness_to_faults(view)
+            self._extend_liveness_to_faults()
             live = {(database, host) for database in DATABASES for host in _current_standing(view, database).live}
             self._stopping &= live
             self._last_seen_live.update(dict.fromkeys(live - self._stopping, view.at))
             self._last_poll = view.at
 
-    def _extend_liveness_to_faults(self, view: ClusterView) -> None:
+    def _extend_liveness_to_faults(self) -> None:
         """Count a server that was live at the last poll as live until the first later fault on its node.
 
         An operator pauses between commands, so the last poll can be much older than the fault.
         """
         for (database, host), seen in self._last_seen_live.items():
             if seen == self._last_poll:
-                faults = (at for at, node in self.context.node_faults if at >= seen and node == view.name_at(host))
+                faults = (at for at in self.context.fault_history.list_times(host) if at >= seen)
                 self._last_seen_live[database, host] = min(faults, default=seen)
 
     def on_act(self, act: OperatorAction) -> None:
         if not act.is_own:
             return
-        self._extend_liveness_to_faults(act.view)
+        self._extend_liveness_to_faults()
         if not self.context.waived:
             self._check_action(act)
         if self.context.reaction_seconds:
@@ -212,6 +212,8 @@ class WorstMargin(Invariant):
     A loss is exempt if faults on the hosts in :attr:`RunContext.forgiven` explain it. Probes fail while there is no
     quorum, so the kubelet may then restart healthy servers. Further losses are therefore also exempt for three minutes
     after an exempt loss, and for three minutes after quorum returns.
+
+    A host no longer explains a loss once its faults have ended and its servers have been running for three minutes.
     """
 
     id = "P2"
@@ -231,6 +233,10 @@ class WorstMargin(Invariant):
         self._unobserved: set[Database] = set()
         self._latest: dict[Database, QuorumSample] = {}
         self._measured_until = 0.0
+        self._running_since: dict[str, float] = {}
+        """The time since which both servers of each host have been running."""
+        self._initially_down: set[str] = set()
+        self._recovered_at: dict[str, float] = {}
 
     def on_look(self, view: ClusterView) -> None:
         self._measure_until(view.at)
@@ -251,6 +257,7 @@ class WorstMargin(Invariant):
             self._unobserved.add(database)
             return
         self._unobserved.discard(database)
+        self._track_recoveries(sample)
         before = self.margins.get(database, 0)
         if margin < 0 <= before:
             self._record_quorum_loss(sample.at, database, sample.members, sample.running)
@@ -261,6 +268,25 @@ class WorstMargin(Invariant):
         self._latest[database] = sample
         self.margins[database] = margin
         self.lowest[database] = min(margin, self.lowest.get(database, margin))
+
+    def _track_recoveries(self, sample: QuorumSample) -> None:
+        """Record the faulty hosts that had recovered before ``sample``, and then which hosts are running."""
+        history = self.context.fault_history
+        for host, since in self._running_since.items():
+            times = history.list_times(host)
+            # Without either, the host's fault is still to come, or the lab has not recorded it yet.
+            had_fault = bool(times) or host in self._initially_down
+            if had_fault and not history.is_active(host) and sample.at - max([since, *times]) > FAULT_GRACE_SECONDS:
+                self._recovered_at[host] = sample.at
+        if sample.database not in self._latest:
+            self._initially_down |= set(sample.members) - sample.running
+        others = [latest.running for database, latest in self._latest.items() if database is not sample.database]
+        running = sample.running.intersection(*others)
+        self._running_since = {host: self._running_since.get(host, sample.at) for host in running}
+
+    def _has_recovered(self, host: str) -> bool:
+        recovered_at = self._recovered_at.get(host)
+        return recovered_at is not None and all(at < recovered_at for at in self.context.fault_history.list_times(host))
 
     def _measure_until(self, at: float) -> None:
         """Add the time since the last measurement to the total for the weaker database's current margin."""
@@ -280,7 +306,7 @@ class WorstMargin(Invariant):
         """Record a quorum loss, and report a violation if the procedure caused it."""
         message = f"{database} lost quorum ({len(up & set(members))} of {len(members)} servers running)"
         self.context.hear(at, tag(message, Outage.NO_QUORUM))
-        faulty = self.context.forgiven
+        faulty = frozenset(host for host in self.context.forgiven if not self._has_recovered(host))
         without_faulty = Standing(members, frozenset(members) - faulty)
         if without_faulty.margin < 0 or Standing(members, up | faulty).margin >= 0:
             self.excused.add(database)
@@ -419,6 +445,7 @@ class FilesAfterRemoval(Invariant):
         'Jepsen, membership nemesis: "Removing data is unsafe unless we can prove the node has been properly removed"; '
         "kube-ovn #6721"
     )
+    describes_effects = True
     end_grade = Grade.ORDER
 
     def begin(self) -> None:
@@ -880,6 +907,7 @@ class NodeAfterRemoval(Invariant):
     id = "P15"
     statement = "A node is shut down permanently, and its Node object deleted, only after it has left both databases."
     source = 'Kube-OVN, "Delete Work Node", which is for workers; kube-ovn #6815: one of three nodes deleted'
+    describes_effects = True
 
     def on_act(self, act: OperatorAction) -> None:
         node = act.view.node(str(act.arguments[0])) if act.what in NODE_REMOVAL_ACTIONS and act.is_own else None

@@ -247,7 +247,7 @@ class MonotonicTermAndCommit(Invariant):
 
     A power failure may lose a commit index, because raft.c does not wait until that record is synced to disk. It must
     not lose a term that the server may have sent to its peers. A server is exempt if its disk was restored from a
-    copy, was wiped or ignored syncs.
+    copy, was wiped, was full or ignored syncs.
     """
 
     id = "S9"
@@ -260,10 +260,12 @@ class MonotonicTermAndCommit(Invariant):
         self._terms: dict[tuple[Database, str], int] = {}
 
     def on_term(self, server: ServerHistory, term: int) -> None:
-        if term < server.term:
+        if term < server.term and server.source.node not in self.context.forgetful:
             self.report_server_violation(server, f"decreased its term from {server.term} to {term}")
 
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
+        if server.source.node in self.context.forgetful:
+            return
         if index < before:
             self.report_server_violation(server, f"decreased its commit index from {before} to {index}")
         elif index >= server.end:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.invariants._fault_history import FaultHistory
 from harness.invariants.ghost_state import RaftHistory
 
 FAULT_GRACE_SECONDS = 180.0
@@ -56,7 +57,10 @@ class RunContext:
     faults_end_at: float = field(default=-1.0, kw_only=True)
     """The time until which a scenario keeps a lasting fault. A membership change can only be late after it."""
     forgiven: frozenset[str] = frozenset()
-    """The hosts that faults have affected. A quorum loss that their failure explains is not a violation (P2)."""
+    """The hosts that faults have affected. A quorum loss that their failure explains is not a violation (P2).
+
+    A host stays in this set after it has recovered, but then no longer explains a quorum loss.
+    """
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)
@@ -65,8 +69,10 @@ class RunContext:
     """The addresses that a second operator has removed with a complete procedure."""
     disturbed: float = -1.0
     """The time at which the last fault ended, or -1 if there was no fault."""
-    node_faults: list[tuple[float, str]] = field(default_factory=list, kw_only=True)
-    """The time and the node of each fault that had an effect."""
+    fault_history: FaultHistory = field(default_factory=FaultHistory, kw_only=True)
+    """The faults that had an effect, by host."""
+    ineffective_requests: list[str] = field(default_factory=list, kw_only=True)
+    """A description of each fault or deletion of a scenario that was rejected or selected nothing (M2)."""
     hits: list[bool] = field(default_factory=list)
     """For each fault of the run, whether it had an effect."""
     restored: dict[Database, float] = field(default_factory=dict)

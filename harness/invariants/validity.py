@@ -72,13 +72,13 @@ class FaultEffect(Invariant):
     """Invalidates a run in which no fault had an effect. Such a run neither passes nor fails."""
 
     id = "M2"
-    statement = "At least one of the injected faults had an effect."
+    statement = "At least one of the injected faults had an effect. In a scenario, so did each fault and deletion."
     source = "freenet #4727 (tests passed because their faults had no effect)"
     grade = Grade.RUN
 
     def at_end(self, end: EndState) -> Iterable[str]:
         effects = self.context.hits
-        return ["the fault had no effect"] if effects and not any(effects) else []
+        return ["the fault had no effect"] if effects and not any(effects) else self.context.ineffective_requests
 
 
 VALIDITY_PROPERTIES: tuple[type[Invariant], ...] = (ModelValidity, FaultEffect)

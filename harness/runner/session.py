@@ -160,7 +160,7 @@ class Observer:
             self._forwarded_faults += 1
             if changed:
                 world.disturbed = at
-                world.node_faults += [(at, node) for node in fault.nodes]
+                world.fault_history.record(at, fault.kind, self._find_addresses(fault.nodes))
                 if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
                     world.forgetful.update(fault.nodes)
                 if fault.kind is FaultKind.STALE_DISK:
@@ -172,6 +172,10 @@ class Observer:
             if self._recorder is not None:
                 for sample in samples:
                     self._recorder.record_quorum(sample)
+
+    def _find_addresses(self, names: Sequence[str]) -> list[str]:
+        view = self.last or self.lab.view()
+        return [node.address for node in view.nodes if node.name in names]
 
     def attended(self, executor: LabExecutor, actor: str = OPERATOR) -> ObservedExecutor:
         """Wrap ``executor`` so that the changes of ``actor`` are reported to this observer.
@@ -228,6 +232,8 @@ class ObservedExecutor(ExecutorWrapper):
             was_rejected = True
             raise
         finally:  # The mutation may have been applied even if the run ends here or the operator dies.
+            if was_rejected:
+                violations = [monitor.mark_rejected(violation, act) for violation in violations]
             earlier_violations = len(monitor.violations)
             monitor.record_response(act, text)
             violations += monitor.violations[earlier_violations:]

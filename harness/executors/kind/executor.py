@@ -29,6 +29,7 @@ from harness.cluster.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
+from harness.executors._call_reports import enable_call_reports
 from harness.executors.kind import lab_script
 from harness.executors.kind.faults import SUPPORTED_FAULTS, KindFaults
 from harness.executors.kind.lab_script import (
@@ -149,6 +150,7 @@ class KindExecutor(KubernetesExecutor):
         reason = unsupported_reason(spec)
         if reason is not None:
             raise BadInput(reason)
+        enable_call_reports(type(self))
         self.spec = spec
         self._cleanup = ExitStack()
         run_lab_script("reset" if anew else "ensure", spec)

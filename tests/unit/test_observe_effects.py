@@ -1,0 +1,212 @@
+"""Tests that ``observe`` passes only if its faults and deletions had an effect, and that exemptions are narrow."""
+
+from contextlib import closing
+
+import pytest
+
+from harness import Fault, FaultKind, Plan, create_cluster, procedures, run, scenario
+from harness.cluster import CENTRAL
+from harness.cluster.faults import FaultPlan, TimedFault
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.procedures import steps
+from tests.support.messages import mentions
+from tests.support.views import names_of
+
+A, B, C, SPARE = names_of(4)
+
+
+@pytest.fixture
+def cluster():
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=TODAY))) as lab:
+        yield lab
+
+
+def inject(cluster, kind, *nodes):
+    return cluster.inject(Fault(kind, nodes))
+
+
+def delete_pod_on(cluster, node):
+    cluster.delete_pod(cluster.view().central_pod(node).name)
+
+
+def list_violated(observation):
+    return {violation.invariant for violation in scenario.non_exempt_violations(observation.outcome)}
+
+
+def delete_while_powered_off(cluster):
+    inject(cluster, FaultKind.NODE_DOWN, SPARE)
+    assert not cluster.remove_directory(SPARE).ok
+    inject(cluster, FaultKind.NODE_UP, SPARE)
+
+
+WITHOUT_EFFECT = {
+    "unknown label": (lambda cluster: cluster.delete_pods("central"), (CENTRAL, "ovs")),
+    "unknown file": (lambda cluster: cluster.remove_directory(C, ("nb.db",)), ("nb.db", "ovnnb_db.db")),
+    "rejected deletion": (delete_while_powered_off, (SPARE, "No route to host")),
+    "no node": (lambda cluster: inject(cluster, FaultKind.STOP), (A, SPARE)),
+    "no server": (lambda cluster: inject(cluster, FaultKind.CRASH, SPARE), (SPARE, A, B, C)),
+    "never due": (lambda cluster: cluster.arm(FaultPlan((TimedFault(900, Fault(FaultKind.CRASH, (C,))),))), (C,)),
+}
+"""Requests that have no effect, each with the names that the failure must mention."""
+
+
+@pytest.mark.parametrize("name", WITHOUT_EFFECT)
+def test_request_without_effect_fails_and_lists_choices(cluster, name):
+    request, names = WITHOUT_EFFECT[name]
+    with scenario.observe(cluster) as observation:
+        request(cluster)
+    assert list_violated(observation) == {"M2"}
+    with pytest.raises(AssertionError) as raised:
+        scenario.assert_end(observation.outcome)
+    assert mentions(str(raised.value), *names)
+
+
+@pytest.mark.parametrize("name", WITHOUT_EFFECT)
+def test_expected_lack_of_effect_passes(cluster, name):
+    with scenario.observe(cluster) as observation, observation.expect_no_effect():
+        WITHOUT_EFFECT[name][0](cluster)
+    scenario.assert_end(observation.outcome)
+
+
+def test_expected_lack_of_effect_fails_if_request_has_one(cluster):
+    with (
+        scenario.observe(cluster, settle=False) as observation,
+        pytest.raises(AssertionError, match="without an effect"),
+        observation.expect_no_effect(),
+    ):
+        inject(cluster, FaultKind.CRASH, C)
+
+
+def retry_deletion(cluster):
+    delete_while_powered_off(cluster)
+    assert cluster.remove_directory(SPARE).ok
+
+
+def replace_dead_member(cluster):
+    scenario.power_off(cluster, C)
+    run(cluster, procedures.guarded.replace(cluster.view(), C, SPARE))
+
+
+WITH_EFFECT = {
+    "known label": lambda cluster: cluster.delete_pods("ovs"),
+    "empty directory": lambda cluster: cluster.remove_directory(SPARE),
+    "retry": retry_deletion,
+    "needless ending": lambda cluster: inject(cluster, FaultKind.HEAL),
+    "plan for dead member": replace_dead_member,
+}
+
+
+@pytest.mark.parametrize("name", WITH_EFFECT)
+def test_effective_or_routine_request_passes(cluster, name):
+    with scenario.observe(cluster) as observation:
+        WITH_EFFECT[name](cluster)
+    scenario.assert_end(observation.outcome)
+
+
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_rejected_deletion_of_member_is_reported_as_attempt(cluster, is_retried):
+    with scenario.observe(cluster, settle=False) as observation:
+        inject(cluster, FaultKind.NODE_DOWN, C)
+        cluster.remove_directory(C)
+        inject(cluster, FaultKind.NODE_UP, C)
+        if is_retried:
+            cluster.remove_directory(C)
+    messages = [violation.text for violation in observation.outcome.monitor.violations if violation.invariant == "P5"]
+    assert "rejected" in messages[0]
+    assert any("deleted" in message for message in messages) is is_retried
+
+
+def test_python_error_in_block_gets_no_cause(cluster):
+    def fail_after_harm():
+        cluster.delete_pods(CENTRAL)
+        cluster.sleep(5)
+        raise KeyError
+
+    with pytest.raises(KeyError) as raised, scenario.observe(cluster):
+        fail_after_harm()
+    (note,) = raised.value.__notes__
+    assert ("caused by" in note, "fix:" in note, CENTRAL in note) == (False, False, True)
+
+
+# -- The exemptions in docs/reference/properties.md --
+
+
+@pytest.mark.parametrize(
+    ("fault", "ending", "pause", "is_exempt"),
+    [
+        (FaultKind.CRASH, None, 100, True),
+        (FaultKind.CRASH, None, 260, False),
+        (FaultKind.NODE_DOWN, FaultKind.NODE_UP, 260, False),
+        (FaultKind.SLOW_START, None, 260, True),
+        (FaultKind.SLOW_START, FaultKind.MEND, 260, False),
+        (FaultKind.DELAY, FaultKind.HEAL, 260, False),
+        (FaultKind.NB_DAMAGED, None, 260, True),
+    ],
+)
+def test_fault_excuses_quorum_loss_until_node_has_recovered(cluster, fault, ending, pause, is_exempt):
+    with scenario.observe(cluster, settle=False) as observation:
+        inject(cluster, fault, C)
+        if ending is not None:
+            inject(cluster, ending, *([] if ending is FaultKind.HEAL else [C]))
+        cluster.sleep(pause)
+        for node in (B, C):
+            delete_pod_on(cluster, node)
+        cluster.sleep(10)
+    assert observation.outcome.worst_margin < 0
+    assert ("P2" not in list_violated(observation)) is is_exempt
+
+
+@pytest.mark.parametrize(("pause", "is_exempt"), [(60, True), (500, False)])
+def test_quorum_loss_from_faults_excuses_only_losses_shortly_afterwards(cluster, pause, is_exempt):
+    with scenario.observe(cluster, settle=False) as observation:
+        inject(cluster, FaultKind.CRASH, B, C)
+        cluster.sleep(pause)
+        cluster.delete_pods(CENTRAL)
+        cluster.sleep(10)
+    assert ("P2" not in list_violated(observation)) is is_exempt
+
+
+@pytest.mark.parametrize(("pause", "is_exempt"), [(10, True), (25, False)])
+def test_step_without_precondition_has_time_to_notice_fault(cluster, pause, is_exempt):
+    with scenario.observe(cluster, settle=False) as observation:
+        cluster.arm(FaultPlan((TimedFault(2, Fault(FaultKind.NODE_DOWN, (B,))),)))
+        observation.run(
+            Plan("", "drill", None, None, (steps.Sleep(pause), steps.DeletePod(C, cluster.spec.address(C))))
+        )
+    during_run = {violation.invariant for violation in observation.outcome.monitor.violations}
+    assert ("P1" not in during_run) is is_exempt
+
+
+DISK_FAULTS = {
+    "full": ("S9", (FaultKind.DISK_FULL, 30, FaultKind.MEND)),
+    "reverted": ("S9", (FaultKind.KEEP_COPY, 30, FaultKind.STALE_DISK)),
+    "ignored syncs": ("S9", (FaultKind.FORGET, "election", FaultKind.NODE_DOWN, FaultKind.NODE_UP, FaultKind.MEND)),
+    "wiped": ("P6", (FaultKind.NODE_DOWN, FaultKind.WIPE, FaultKind.NODE_UP, 60)),
+}
+"""The property that each sequence of faults and pauses would violate without its exemption."""
+
+
+@pytest.mark.parametrize("is_fault_known", [True, False])
+@pytest.mark.parametrize("name", DISK_FAULTS)
+def test_loss_of_state_is_exempt_only_after_disk_fault(cluster, name, is_fault_known, monkeypatch):
+    """A lab that hides its faults stands for a server that loses its state on a healthy disk."""
+    if not is_fault_known:
+        monkeypatch.setattr(cluster, "fired", tuple)
+    violated, sequence = DISK_FAULTS[name]
+    with scenario.observe(cluster, settle=False) as observation:
+        for item in sequence:
+            if isinstance(item, FaultKind):
+                inject(cluster, item, C)
+            elif item == "election":
+                scenario.target(cluster, "first")
+            else:
+                cluster.sleep(item)
+        cluster.sleep(60)
+    assert (violated not in list_violated(observation)) is is_fault_known
+
+
+def test_power_failure_of_every_member_violates_no_raft_property(cluster):
+    with scenario.observe(cluster) as observation:
+        inject(cluster, FaultKind.NODE_DOWN, A, B, C)
+        inject(cluster, FaultKind.NODE_UP, A, B, C)
+    scenario.assert_end(observation.outcome)
