@@ -42,6 +42,7 @@ class Explanation:
         stop_reason: The reason why that step did not finish.
         reruns: One description for each step at which later attempts stopped.
         fix: The usual remedy, or "".
+        known_issue: The documented upstream bug or limit that the run matches, with a link, or "".
     """
 
     problem: str = ""
@@ -52,6 +53,7 @@ class Explanation:
     stop_reason: str = ""
     reruns: tuple[str, ...] = ()
     fix: str = ""
+    known_issue: str = ""
 
     @property
     def step(self) -> StepReference | None:
@@ -70,6 +72,8 @@ class Explanation:
         if self.problem and stop:
             lines.append(f"then {clean(stop)}")
         lines += [f"then {clean(rerun)}" for rerun in self.reruns]
+        if self.known_issue:
+            lines.append(f"known: {self.known_issue}")
         if self.fix:
             lines.append(f"fix: {clean(self.fix)}")
         return lines
@@ -88,6 +92,7 @@ class Explanation:
             "stopReason": self.stop_reason or None,
             "reruns": list(self.reruns),
             "fix": self.fix or None,
+            "knownIssue": self.known_issue or None,
         }
 
     def map_steps(self, convert: Callable[[StepReference], StepReference]) -> Explanation:

@@ -14,16 +14,18 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import ProblemKind, SetBy
 from harness.errors import Refused, WaitTimeout
-from harness.executor import EventLog, find_optional_method
+from harness.executor import Capability, EventLog, find_optional_method
 from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
+from harness.invariants.raft import OneClusterId
 from harness.procedures._custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps._command import CommandFailed
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import REPORTING_DELAY, Cause, CauseFinder, Event
+from harness.runner._explain.known_issues import find_known_issue
 from harness.runner._explain.remedies import Remedy
 from harness.runner._explain.stalls import find_longest_stall
 from harness.runner._explain.trace import Change, RunTrace, Stop
@@ -59,6 +61,19 @@ class FailureExplainer:
         read_lab_events = find_optional_method(observer.lab, EventLog.told)
         lab_events = read_lab_events() if read_lab_events is not None else ()
         self._lab_events = [event for event in lab_events if event[0] >= self._trace.started]
+        self._known_issue = self._find_known_issue(observer)
+
+    def _find_known_issue(self, observer: Observer) -> str:
+        if observer.last is None or Capability.FAULTS not in observer.lab.capabilities:
+            return ""
+        return find_known_issue(
+            [(at, fault) for at, fault, had_effect in observer.lab.fired() if had_effect],
+            self._samples,
+            observer.last,
+            departing=self._departing,
+            had_lone_leader=self._trace.had_lone_leader,
+            has_second_cluster=any(violation.invariant == OneClusterId.id for violation in observer.monitor.violations),
+        )
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
         """Explain the worst of ``violations``, or else the step that did not finish, or else the first end problem.
@@ -251,7 +266,9 @@ class FailureExplainer:
             remedy = self._adapt_to_joining_node(cause.remedy, cause.change) if self._joining else cause.remedy
             fix = remedy.format_for_python() if self._names_step_classes else remedy.text
         reference = step.reference if step is not None else None
-        return Explanation(problem, reference, other_cause, select_events(cause.events), fix=fix)
+        return Explanation(
+            problem, reference, other_cause, select_events(cause.events), fix=fix, known_issue=self._known_issue
+        )
 
     def _adapt_to_joining_node(self, remedy: Remedy, change: Change | None) -> Remedy:
         """Return the fix for a procedure that adds a node. ``remedy`` is the general fix for ``change``."""

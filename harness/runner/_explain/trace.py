@@ -12,6 +12,7 @@ from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.steps import Step
+from harness.runner._explain.known_issues import has_lone_leader
 from harness.runner._explain.stalls import find_unlisted_leader
 from harness.runner.runner import Progress, ProgressCallback
 
@@ -73,6 +74,8 @@ class RunTrace:
         self.steps: list[tuple[float, StartedStep]] = []
         self.unlisted_leaders: list[tuple[float, str]] = []
         self.has_finished = False
+        self.had_lone_leader = False
+        """Whether a poll showed a leader that had dropped all other members from its own configuration."""
         self._next_leader_check = started
         self._attempt = -1
         self._has_own_steps = self._was_handed_over = False
@@ -117,6 +120,7 @@ class RunTrace:
         if view.at < self._next_leader_check:
             return
         self._next_leader_check = view.at + LEADER_CHECK_INTERVAL
+        self.had_lone_leader = self.had_lone_leader or has_lone_leader(view)
         if (node := find_unlisted_leader(view)) is not None:
             self.unlisted_leaders.append((view.at, node))
 
