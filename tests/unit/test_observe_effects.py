@@ -143,7 +143,7 @@ def test_python_error_in_block_gets_no_cause(cluster):
         (FaultKind.NB_DAMAGED, None, 260, True),
     ],
 )
-def test_fault_excuses_quorum_loss_until_node_has_recovered(cluster, fault, ending, pause, is_exempt):
+def test_fault_exempts_quorum_loss_until_node_has_recovered(cluster, fault, ending, pause, is_exempt):
     with scenario.observe(cluster, settle=False) as observation:
         inject(cluster, fault, C)
         if ending is not None:
@@ -157,7 +157,7 @@ def test_fault_excuses_quorum_loss_until_node_has_recovered(cluster, fault, endi
 
 
 @pytest.mark.parametrize(("pause", "is_exempt"), [(60, True), (500, False)])
-def test_quorum_loss_from_faults_excuses_only_losses_shortly_afterwards(cluster, pause, is_exempt):
+def test_quorum_loss_from_faults_exempts_only_losses_shortly_afterwards(cluster, pause, is_exempt):
     with scenario.observe(cluster, settle=False) as observation:
         inject(cluster, FaultKind.CRASH, B, C)
         cluster.sleep(pause)

@@ -215,6 +215,8 @@ class GateResult:
     """The reason why a program had no run with a known hazard, or ""."""
     bash_check: BashCheck | None = None
     """The check of the interpreter against real bash, or None if the interpreter did not run a shell script."""
+    has_changed_addresses: bool = False
+    """Whether the member addresses differ from the baseline's. Both labs take them from the files, so a typo passes."""
 
     @property
     def is_sample(self) -> bool:

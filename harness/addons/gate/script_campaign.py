@@ -385,9 +385,10 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
     if not calm.changes and (calm.code or not calm.failures):
         ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
         is_playbook = "PLAY RECAP" in calm.output  # The lab prints the failed task or unmatched group last.
-        output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.output
+        output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.last_error or calm.output
         why = " ".join(output.split())[-200:] or "it printed nothing"
-        todo = suggest_stubs(calm.missing_programs) or ("" if is_playbook else _STATE_INPUTS)
+        advice = f"correct the command with this error; {_STATE_INPUTS}" if calm.last_error else _STATE_INPUTS
+        todo = suggest_stubs(calm.missing_programs) or ("" if is_playbook else advice)
         seen = f"{path} made no changes to the lab's cluster and {ending}"
         raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
 

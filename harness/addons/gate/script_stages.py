@@ -122,6 +122,7 @@ def gate_program(
         result.untested_hazards_reason = explain_untested_hazards(fault_free[0].variant)
     if baseline is not None and run_baseline is not None:
         runner.compare_with(baseline, run_baseline, result, difference)
+        result.has_changed_addresses = run_baseline.has_other_addresses(first_case)
     lint_findings = lint_script_run(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )

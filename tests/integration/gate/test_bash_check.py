@@ -184,3 +184,10 @@ def test_rehearse_rejects_sandbox_for_analyzed_file(options: tuple[str, ...]) ->
     result = ovnswap("rehearse", "change.sh", "--use-sandbox", *options)
     assert result.exit_code == 2
     assert "--use-sandbox" in result.stderr
+
+
+@needs_sandbox
+def test_bash_agrees_on_script_that_calls_ovnswap() -> None:
+    write_script("ovnswap apply remove kube-ovn-control-plane3 --backend kube --context prod --yes")
+    code, subject = gate("--faults", "failed-call")
+    assert (code, subject["way"], subject["bashCheck"]["result"]) == (0, INTERPRETED, "same")

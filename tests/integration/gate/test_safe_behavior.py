@@ -136,3 +136,26 @@ def test_runbook_fails_only_if_change_is_rejected(tmp_path, name, way):
     run = run_script(write_runbook(tmp_path, NOTE, command, "kubectl get nodes"), SPEC, way=way)
     assert (run.has_given_up, bool(run.failures)) == (is_rejected, is_rejected), run.output
     assert not is_rejected or run.line == 5
+
+
+def test_cause_quotes_error_instead_of_cleanup_output(tmp_path):
+    path = write_script(tmp_path, "set -e", "trap 'echo cleaned' EXIT", NOTE, f"{K} rollout resume deploy/ovn-central")
+    assert run_script(path, SPEC, way=INTERPRETED).failures[0].endswith("is not paused")
+
+
+@pytest.mark.parametrize("change", ["rollout restart deploy/ovn-central", "-n kube-system delete pod ovn-centrl-x"])
+def test_runbook_whose_only_change_finds_nothing_quotes_error(tmp_path, change):
+    path = write_runbook(tmp_path, f"{K} get pods", f"kubectl {change}", "kubectl ko nb status")
+    result = ovnswap("gate", str(path), *PINNED, "--runs", "1")
+    assert result.exit_code != ExitCode.OK
+    assert "not found" in " ".join(result.output.split())
+
+
+@pytest.mark.parametrize("second_address", ["10.4.0.12", "10.40.0.12"])
+def test_gate_warns_if_addresses_differ_from_baseline(tmp_path, second_address):
+    upgrade = f"{UPGRADE} 'MASTER_NODES={{10.4.0.11,10.4.0.12,10.4.0.13}}'"
+    baseline = write_script(tmp_path, upgrade).rename(tmp_path / "baseline.sh")
+    path = write_script(tmp_path, upgrade.replace("10.4.0.12", second_address))
+    result = ovnswap("gate", str(path), "--against", str(baseline), *PINNED, "--runs", "1", "-o", "json")
+    warnings = json.loads(result.stdout)["subjects"][0]["warnings"]
+    assert any("addresses" in warning for warning in warnings) is (second_address != "10.4.0.12")

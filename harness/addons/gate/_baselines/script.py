@@ -79,6 +79,11 @@ class ProgramBaseline:
             return replace(case, spec=replace(self._spec, versions=case.spec.versions, begin=case.spec.begin))
         return replace(case, spec=replace(self._spec, versions=case.spec.versions))
 
+    def has_other_addresses(self, case: Case) -> bool:
+        """Return whether the baseline's lab has other member addresses than that of ``case``."""
+        own, other = ({*spec.addresses()[: spec.members]} for spec in (self._spec, case.spec))
+        return own != other
+
     def compare_changes(self, run: ScriptRun) -> StepChanges:
         """Compare the cluster changes of the procedure's first run ``run`` with those of the baseline."""
         old, new = self._first.changes, run.changes

@@ -31,7 +31,7 @@ def explain_untested_hazards(variant: ClusterVariant) -> str:
         return "the cluster starts with a fault"
     if variant.spec.members < 2:
         return "the cluster has a single member"
-    return "not a single removal, addition or replacement"
+    return "not exactly one removal, addition or replacement"
 
 
 def list_observed_hazards(

@@ -134,6 +134,7 @@ def _identify_api_write(run: ScriptRun, request: RecordedRequest) -> tuple[objec
     """Return the words of a command that writes to the API server, without the parts that depend on timing."""
     initial_pods = {pod.name for pod in run.first.pods}  # These have the same names in both runs.
     text = _CLUSTER_OPTION.sub("", request.typed)
+    text = re.sub(r"^kubectl (?=ovnswap )", "", text)  # The sandbox sends ovnswap's commands through its kubectl.
     text = _GENERATED_POD_NAME.sub(lambda name: name[0] if name[0] in initial_pods else name[1], text)
     # A list of pods is ordered by their random names, so the order of the words is ignored.
     return tuple(sorted(_TIME_DEPENDENT_TEXT.sub("*", text).replace("'", "").split()))

@@ -60,6 +60,9 @@ def list_run_warnings(result: GateResult) -> list[Remark]:
     if stopped := sum(failure.count for failure in result.unresumable_failures):
         problem = f"cannot resume after a member fails ({count_noun(stopped, 'run')})"
         warnings.append(Remark("warning", problem, "cannot resume"))
+    if result.has_changed_addresses:
+        problem = "the members' addresses differ from the baseline's; state a cluster file to check them"
+        warnings.append(Remark("warning", problem, "changed addresses"))
     if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
         warnings.append(Remark("warning", unexamined))
     for run in result.other_releases:

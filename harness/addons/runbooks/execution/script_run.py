@@ -114,6 +114,7 @@ _WRITES_DATABASE_FILE = re.compile(r"""ovn[ns]b_db\.db['"]?$|\bof=\S*ovn[ns]b_db
 """A command whose destination is a database file, such as rsync or dd."""
 MAX_QUOTED_OUTPUT = 200
 """The maximum number of characters of a script's output that a failure message quotes."""
+_LINES_AFTER_ERROR = 2
 _MEMBERSHIP_RULES = ("P1", "P2", "P3", "P4", "P5", "P6", "P15")
 """The properties that protect the running members of a database. They do not apply while it is rebuilt."""
 
@@ -259,9 +260,21 @@ class ScriptRun:
             text += f"; it fails at {describe_change(self.failed_command)[:MAX_QUOTED_OUTPUT]}"
         elif self.last_call is not None:
             text += f"; it fails at or after {describe_change(self.last_call)[:MAX_QUOTED_OUTPUT]}"
-        if lines := self.output.strip().splitlines():
+        if error := self.last_error:
+            text += f"; its last error is: {error[:MAX_QUOTED_OUTPUT]}"
+        elif lines := self.output.strip().splitlines():
             text += f"; its last output is: {lines[-1].strip()[:MAX_QUOTED_OUTPUT]}"
         return tag(text, ProblemKind.SCRIPT_FAILED, FAILED_SCRIPT)
+
+    @property
+    def last_error(self) -> str:
+        """The error of kubectl or Helm among the last lines of output, or "". Usage or cleanup output may follow it.
+
+        An earlier error may have been handled, unless the script changed nothing.
+        """
+        lines = [line.strip() for line in self.output.splitlines() if line.strip()]
+        recent = lines[-_LINES_AFTER_ERROR - 1 :] if self.changes else lines
+        return next((line for line in reversed(recent) if line.lower().startswith("error")), "")
 
     @property
     def has_given_up(self) -> bool:
