@@ -86,8 +86,9 @@ def split_procedures(parts: Sequence[ParsedLine], label: str, requested_verb: st
     )
     are_separate = each_sets_node_ips and headings and not any(map(_REPLACEMENT_WORD_PATTERN.search, headings))
     unclear = tuple(line for procedure in procedures for line in procedure.unclear)
-    if len(old) == 1 and old == new and procedures[0].verb == "remove" and not any(call.address_list for call in calls):
-        # The node stays in NODE_IPS, so it only loses its label to keep its pod stopped until it may rejoin.
+    keeps_size = not any(call.address_list or call.verb == "scale" for call in calls)
+    if len(old) == 1 and old == new and keeps_size and any(call.verb == "kick" for call in procedures[0].calls):
+        # The kicked node only loses its label to keep its pod stopped until it may rejoin.
         return [ProcedureSection("repair", procedures[0].line, calls, unclear)]
     if len(new) > 1 or len(old) > 1 or old == new or (are_separate and requested_verb != "replace"):
         return procedures
