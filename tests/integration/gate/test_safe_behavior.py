@@ -62,11 +62,12 @@ def test_kick_from_sb_needs_no_wait_for_same_member(tmp_path, second_change, is_
 
 
 WAITS_FOR_ALL = (
-    f"{K} rollout pause deploy/ovn-central",
+    f"kubectl label node {THIRD} kube-ovn/role-",
     f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={THIRD}",
     "sleep 90",
-    f"until [ $({K} get deploy ovn-central -o jsonpath='{{.status.readyReplicas}}') = 5 ]; do sleep 60; done",
-    f"{K} rollout resume deploy/ovn-central",
+    f"until {K} get deploy ovn-central | grep -q ' 4/5 '; do sleep 120; done",
+    f"kubectl label node {THIRD} kube-ovn/role=master",
+    "sleep 60",
 )
 
 
@@ -74,8 +75,11 @@ WAITS_FOR_ALL = (
 @pytest.mark.parametrize("write", [write_script, write_runbook])
 @pytest.mark.parametrize(("strict", "expected"), [((), ExitCode.OK), (("--strict",), ExitCode.FAILED)])
 def test_waiting_for_lost_node_counts_like_stopping(tmp_path, write, strict, expected):
-    options = ("--members", "5", "--faults", "node-loss", "--runs", "2", "-o", "json", *strict)
-    result = ovnswap("gate", str(write(tmp_path, *WAITS_FOR_ALL)), *PINNED, *options)
+    options = ("--members", "5", "--faults", "node-loss", "--runs", "3", "-o", "json", *strict)
+    path = write(tmp_path, *WAITS_FOR_ALL)
+    # With a stated node, a runbook runs as one procedure instead of as a removal and an addition.
+    (config := tmp_path / "ovnswap.toml").write_text(f'[procedures."{path.name}"]\nnew-nodes = ["unused"]\n')
+    result = ovnswap("gate", str(path), "--config", str(config), *PINNED, *options)
     assert result.exit_code == expected, result.output
     (subject,) = json.loads(result.stdout)["subjects"]
     runs = subject["stories" if strict else "tolerated"]
@@ -121,7 +125,7 @@ ADDRESSES = ",".join(SPEC.addresses())
 UPGRADE = "helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system --version v1.16.2 --set"
 CHANGES = {
     "unescaped commas": (f"{UPGRADE} MASTER_NODES={ADDRESSES}", True),
-    "list in braces": (f"{UPGRADE} 'MASTER_NODES={{{ADDRESSES}}}'", False),
+    "literal value": (f"{UPGRADE}-literal MASTER_NODES={ADDRESSES}", False),
     "invalid patch": (f"""{K} patch deploy ovn-central -p '{{"spec":{{"minReadySeconds":-1}}}}'""", True),
     "handled error": (f"""{K} patch deploy ovn-central -p '{{"spec":{{"minReadySeconds":-1}}}}' || true""", False),
     "already resumed": (f"{K} rollout resume deploy/ovn-central", False),
@@ -153,7 +157,7 @@ def test_runbook_whose_only_change_finds_nothing_quotes_error(tmp_path, change):
 
 @pytest.mark.parametrize("second_address", ["10.4.0.12", "10.40.0.12"])
 def test_gate_warns_if_addresses_differ_from_baseline(tmp_path, second_address):
-    upgrade = f"{UPGRADE} 'MASTER_NODES={{10.4.0.11,10.4.0.12,10.4.0.13}}'"
+    upgrade = f"{UPGRADE}-literal MASTER_NODES=10.4.0.11,10.4.0.12,10.4.0.13"
     baseline = write_script(tmp_path, upgrade).rename(tmp_path / "baseline.sh")
     path = write_script(tmp_path, upgrade.replace("10.4.0.12", second_address))
     result = ovnswap("gate", str(path), "--against", str(baseline), *PINNED, "--runs", "1", "-o", "json")
