@@ -27,13 +27,16 @@ def call_in_thread(change, observation, cluster):
 
 def call_in_step(change, observation, cluster):
     @dataclass(frozen=True)
-    class Change(Step):
+    class _Change(Step):
         heading = "change the cluster"
+
+        def commands(self, view):
+            return ()
 
         def act(self, executor, view):
             change()
 
-    observation.run(Plan("", "drill", None, None, (Change(),)))
+    observation.run(Plan("", "drill", None, None, (_Change(),)))
 
 
 @pytest.mark.further(unless_named=True)
