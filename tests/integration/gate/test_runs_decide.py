@@ -110,9 +110,9 @@ def test_addition_may_set_node_ips_before_it_labels_node():
 
 @pytest.mark.parametrize(
     ("between", "after", "is_reported"),
-    [("sleep 15", "nb sb", False), ("true", "nb sb", True), ("sleep 15", "sb", True), ("sleep 15", "nb", True)],
+    [("sleep 15", "nb sb", False), ("true", "nb sb", False), ("sleep 15", "sb", True), ("sleep 15", "nb", True)],
 )
-def test_kicks_can_be_confirmed_together_only_after_delay(between, after, is_reported):
+def test_kicks_can_be_confirmed_together_if_both_are_confirmed(between, after, is_reported):
     commands = ["kubectl ko nb kick <ID>", between, "kubectl ko sb kick <ID>"]
     commands += [f"kubectl ko {database} status" for database in after.split()]
     page = "\n".join(["```", *commands, "kubectl label node <node> kube-ovn/role-", "```"])
