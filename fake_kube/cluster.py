@@ -106,8 +106,37 @@ class Cluster(Api):
         other pods lose their Ready condition until their next readiness probe passes.
         """
         machine = self._require_node(node)
-        if machine.alive:
+        if machine.alive and not self.start_kubelet(node):
             self._nodes.restart_kubelet(machine)
+
+    def stop_kubelet(self, node: str) -> bool:
+        """Simulate ``systemctl stop kubelet`` on ``node``, and return whether the kubelet was running."""
+        machine = self._require_node(node)
+        if not machine.alive or self.is_kubelet_stopped(node):
+            return False
+        self._nodes.stop_kubelet(machine)
+        return True
+
+    def start_kubelet(self, node: str) -> bool:
+        """Start a stopped kubelet, and return whether it was stopped. Pods are treated as in a restart."""
+        machine = self._require_node(node)
+        if not machine.alive or not self.is_kubelet_stopped(node):
+            return False
+        self._nodes.start_kubelet(machine)
+        return True
+
+    def is_kubelet_stopped(self, node: str) -> bool:
+        """Return whether the machine ``node`` runs without its kubelet."""
+        kubelet = self._nodes.kubelets.get(node)
+        return kubelet is not None and kubelet.is_stopped
+
+    def find_kubelet_error(self, node: str) -> str:
+        """Return the API server's error for an exec or a log request if the node's kubelet is stopped, or else ""."""
+        if not self.is_kubelet_stopped(node):
+            return ""
+        address = self._require_node(node).address
+        host = f"[{address}]" if ":" in address else address
+        return f"error dialing backend: dial tcp {host}:10250: connect: connection refused"
 
     def _require_node(self, name: str) -> Node:
         machine = self._nodes.machine(name)

@@ -398,7 +398,10 @@ class PodWorker:
 
 
 class Kubelet:
-    """The kubelet of one node. ``running`` is False while the node is off or frozen, or the kubelet is restarting."""
+    """The kubelet of one node. ``running`` is False while the node is off or frozen, or the kubelet is restarting.
+
+    ``is_stopped`` is True from :meth:`stop` until the kubelet is started again or the machine is powered off.
+    """
 
     def __init__(self, api: Api, runtime: Runtime, node: Node) -> None:
         self._api = api
@@ -407,6 +410,9 @@ class Kubelet:
         self.running = True
         self.workers: dict[str, PodWorker] = {}
         self.frozen = False
+        self.is_stopped = False
+        self._orphans: list[PodWorker] = []
+        """The workers of the pods that were removed while the kubelet was stopped. Their containers still run."""
         self._timers = Timers(api.clock)
 
     def on_pod_bound(self, pod: Pod) -> None:
@@ -424,9 +430,16 @@ class Kubelet:
             worker.terminate()
 
     def on_pod_removed(self, pod: Pod) -> None:
-        """Drop the worker of a removed pod, and kill its container if it is still running."""
+        """Drop the worker of a removed pod, and kill its container as soon as the kubelet can."""
         worker = self.workers.pop(pod.name, None)
         if worker is not None:
+            self._orphans.append(worker)
+        if not self.is_stopped:
+            self._kill_orphans()
+
+    def _kill_orphans(self) -> None:
+        while self._orphans:
+            worker = self._orphans.pop()
             worker.power_off()
             worker.close()
 
@@ -435,6 +448,8 @@ class Kubelet:
     def power_off(self) -> None:
         self._stop()
         self.frozen = False
+        self.is_stopped = False  # systemd starts the kubelet at the next boot.
+        self._kill_orphans()
         for worker in self.workers.values():
             worker.power_off()
 
@@ -458,6 +473,19 @@ class Kubelet:
         for worker in self.workers.values():
             worker.freeze()
         self._timers.later(self._api.choose_delay("kubelet restarts"), partial(self._start, False))
+
+    def stop(self) -> None:
+        """Simulate ``systemctl stop kubelet``. Containers keep running, and are neither probed nor restarted."""
+        self._stop()
+        self.is_stopped = True
+        for worker in self.workers.values():
+            worker.freeze()
+
+    def start(self) -> None:
+        """Simulate ``systemctl start kubelet`` after :meth:`stop`."""
+        self.is_stopped = False
+        self._kill_orphans()
+        self.restart()
 
     def _stop(self) -> None:
         self.running = False

@@ -132,10 +132,28 @@ class NodeController(Watcher):
         node.alive = False
         self._api.record_event("NodeDown", node.name)
         kubelet = self.kubelets[node.name]
+        had_heartbeats = not kubelet.is_stopped
         if frozen:
             kubelet.freeze()
         else:
             kubelet.power_off()
+        if had_heartbeats:
+            self._schedule_not_ready(node)
+
+    def stop_kubelet(self, node: Node) -> None:
+        """Stop only the kubelet. The control plane cannot distinguish this from a machine that is powered off."""
+        self._api.record_event("KubeletStop", node.name)
+        self.kubelets[node.name].stop()
+        self._schedule_not_ready(node)
+
+    def start_kubelet(self, node: Node) -> None:
+        self._api.record_event("KubeletStart", node.name)
+        self.kubelets[node.name].start()
+        self._cancel_timers(node)
+        mark_ready = partial(self._mark_ready, node, is_new_kubelet=True, has_booted=False)
+        self._pending[node.name] = self._api.call_later(self._api.choose_delay("kubelet restarts"), mark_ready)
+
+    def _schedule_not_ready(self, node: Node) -> None:
         self._cancel_timers(node)
         # The delay was measured with the original grace period.
         extension = self._api.kubernetes.node_grace_period - ORIGINAL_NODE_GRACE_PERIOD
@@ -152,7 +170,8 @@ class NodeController(Watcher):
         boot = 0.0 if frozen else self._api.choose_delay("kubelet boots")
         ready = self._api.choose_delay("node ready after freeze" if frozen else "node ready after boot")
         self._cancel_timers(node)
-        self._pending[node.name] = self._api.call_later(boot + ready, partial(self._mark_ready, node, frozen))
+        mark_ready = partial(self._mark_ready, node, is_new_kubelet=not frozen, has_booted=not frozen)
+        self._pending[node.name] = self._api.call_later(boot + ready, mark_ready)
 
     def readdress(self, node: Node, address: str) -> None:
         """Change the node's InternalIP."""
@@ -178,12 +197,13 @@ class NodeController(Watcher):
             self._schedule_eviction(node, self._api.pods_on(node.name))
         self._write_status(node, False, effects)
 
-    def _mark_ready(self, node: Node, frozen: bool) -> None:
+    def _mark_ready(self, node: Node, *, is_new_kubelet: bool, has_booted: bool) -> None:
+        """Report the node as Ready. ``is_new_kubelet`` is false if its kubelet was only frozen."""
         self._api.record_event("NodeReady", node.name)
         self._cancel_evictions(node)
-        if node.name in self._api.nodes or frozen:
-            self._write_status(node, True, (), has_booted=not frozen)
-        else:  # The Node object was deleted, so the booting kubelet registers it again, without its former labels.
+        if node.name in self._api.nodes or not is_new_kubelet:
+            self._write_status(node, True, (), has_booted=has_booted)
+        else:  # The Node object was deleted, so the starting kubelet registers it again, without its former labels.
             self.add(node.name, node.address, {})
 
     def _write_status(self, node: Node, ready: bool, effects: tuple[str, ...], *, has_booted: bool = False) -> None:

@@ -15,11 +15,17 @@ _ACCESS_FAILED = re.compile(
     r"|unable to connect to the server|the connection to the server)",
     re.IGNORECASE,
 )
+_KUBELET_REFUSED = re.compile(r":10250: connect: connection refused")
 
 
 def is_container_stopped(error: str) -> bool:
     """Return whether ``error`` means that the pod or its container no longer runs, and so neither do its servers."""
     return _CONTAINER_STOPPED.search(error) is not None
+
+
+def is_kubelet_stopped(error: str) -> bool:
+    """Return whether the node refused the connection to its kubelet. The machine is then up, and its pods may run."""
+    return _KUBELET_REFUSED.search(error) is not None
 
 
 def is_access_failure(error: str) -> bool:

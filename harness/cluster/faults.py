@@ -24,11 +24,16 @@ class FaultKind(Enum):
     writes fail, and SLOW_DISK delays every sync by :data:`SYNCS_LATE`. MEND clears the slow-start, readiness, FORGET,
     full-disk and slow-disk faults of the nodes.
 
+    **Kubelet.** KUBELET_STOP stops only the kubelet, and KUBELET_START starts it again. Exec fails immediately, and the
+    node turns NotReady after about 45 seconds. Its servers keep voting, even if their pod is deleted.
+
     **Network.** PARTITION isolates ``nodes`` from all other nodes, in both databases. ONE_WAY drops only the packets
     that ``nodes`` send. NB_CUT and SB_CUT drop only one database's Raft connections. BRIDGE separates two nodes from
     each other, while all other nodes can reach both. DELAY adds latency to the Raft connections of ``nodes``, and LOSS
     drops some of their packets. REORDER gives each connection a different latency, which reorders messages between
-    connections. TCP preserves the order within a connection. HEAL clears all network faults on all nodes.
+    connections. TCP preserves the order within a connection. CLIENT_CUT drops only the connections on the
+    client ports (6641 and 6642) to and from ``nodes``, so Raft stays healthy. HEAL clears all network faults on all
+    nodes.
     """
 
     CRASH = "crash"
@@ -58,6 +63,9 @@ class FaultKind(Enum):
     SAYS_READY = "says-ready"
     SAYS_UNREADY = "says-unready"
     MEND = "mend"
+    KUBELET_STOP = "kubelet-stop"
+    KUBELET_START = "kubelet-start"
+    CLIENT_CUT = "clients-only"
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +109,8 @@ FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
     FaultKind.DISK_FULL: FaultProperties(ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True),
     FaultKind.SLOW_DISK: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
     FaultKind.MEND: FaultProperties(),
+    FaultKind.KUBELET_STOP: FaultProperties(ended_by=FaultKind.KUBELET_START),
+    FaultKind.KUBELET_START: FaultProperties(),
     FaultKind.PARTITION: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
     FaultKind.ONE_WAY: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
     FaultKind.NB_CUT: FaultProperties(
@@ -115,6 +125,7 @@ FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
         ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES, is_latent=True
     ),
     FaultKind.REORDER: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, is_latent=True),
+    FaultKind.CLIENT_CUT: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True),
     FaultKind.HEAL: FaultProperties(needs_network=True),
 }
 """The properties of every fault kind. :func:`kinds_with` derives sets of kinds from this table."""

@@ -503,6 +503,8 @@ class ClusterView:
         unfinished_run: The recorded run that can be resumed, if the run records were read.
         has_final_steps: Whether an unfinished run may have steps left after the members are final. The guarded
             procedure then returns a plan instead of raising ``NothingToDo``.
+        lab_reports: The responses that only a lab can get, from the servers whose kubelet it has stopped. The
+            properties use them. A procedure must not, because a real cluster never has any.
     """
 
     at: float
@@ -529,6 +531,7 @@ class ClusterView:
     runs: tuple[RunRecord, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)
     has_final_steps: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    lab_reports: tuple[Report, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

@@ -15,6 +15,7 @@ from harness.cluster import (
     Database,
     Node,
     Pod,
+    Report,
     RolloutStatus,
     Versions,
     Workload,
@@ -349,7 +350,12 @@ class ClusterExecutor(Backend, ABC):
             workloads=objects.workloads,
             reports=self.ask(objects.central),
             versions=self.versions,
+            lab_reports=self._query_without_kubelet(),
         )
+
+    def _query_without_kubelet(self) -> tuple[Report, ...]:
+        """Query the servers on the nodes whose kubelet a fault has stopped. Only a lab can do this."""
+        return ()
 
     def _poll_objects(self) -> ObjectSnapshot:
         return self._read_objects(include_all=True)

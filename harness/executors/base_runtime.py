@@ -18,7 +18,7 @@ from fake_kube.objects import Pod, container_env
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock, ProbeKind, Timer
 from fake_kube.start_script import ScriptRunner, start_script
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
 from harness.cluster.problem_tags import ProblemKind
@@ -459,6 +459,11 @@ class MachineFaults:
         Raises :class:`BadInput` if a bridge fault, which cuts the link between two nodes, names any other number of
         nodes.
         """
+        if fault.kind in NETWORK_FAULTS - LATENT_FAULTS:
+            return self._change_links(fault)
+        return sum([self._inject_on_machine(fault.kind, machine) for machine in machines]) > 0
+
+    def _change_links(self, fault: Fault) -> bool:
         nodes, runtime = fault.nodes, self._machines
         others = [machine.name for machine in runtime if machine.name not in nodes]
         match fault.kind:
@@ -474,15 +479,18 @@ class MachineFaults:
                 return changed
             case FaultKind.NB_CUT | FaultKind.SB_CUT:
                 (database,) = FAULT_PROPERTIES[fault.kind].partitioned_databases
-                pairs = [pair for a in nodes for b in others for pair in ((a, b), (b, a))]
-                return runtime.cut(pairs, database.raft_port)
+                return runtime.cut(_list_both_directions(nodes, others), database.raft_port)
+            case FaultKind.CLIENT_CUT:
+                pairs = _list_both_directions(nodes, [*others, CLIENT])
+                changes = [runtime.cut(pairs, database.client_port) for database in DATABASES]
+                return any(changes)
             case FaultKind.BRIDGE:
                 if len(nodes) != 2:
                     raise BadInput(
                         f"the bridge fault requires exactly 2 nodes, got {len(nodes)}", todo="specify 2 nodes"
                     )
                 return runtime.cut([nodes, nodes[::-1]])
-        return sum([self._inject_on_machine(fault.kind, machine) for machine in machines]) > 0
+        raise NotImplementedError(f"fault {fault.kind.value} cannot be injected on links")
 
     def _inject_on_machine(self, kind: FaultKind, machine: BaseMachine) -> bool:
         runtime = self._machines
@@ -496,16 +504,10 @@ class MachineFaults:
                 return runtime.power_off(machine) and self._kube.node_down(machine.name)
             case FaultKind.NODE_UP:
                 return runtime.power_on(machine) and self._kube.node_up(machine.name)
-            case FaultKind.WIPE:
-                return machine.wipe()
-            case FaultKind.NB_DAMAGED | FaultKind.SB_DAMAGED:
-                return machine.damage(Database.NB if kind is FaultKind.NB_DAMAGED else Database.SB)
-            case FaultKind.KEEP_COPY:
-                return machine.save_copy()
-            case FaultKind.STALE_DISK:
-                return runtime.restore_copy(machine)
-            case FaultKind.FORGET | FaultKind.DISK_FULL | FaultKind.SLOW_DISK:
-                return machine.add_disk_fault(kind)
+            case FaultKind.KUBELET_STOP:
+                return self._kube.stop_kubelet(machine.name)
+            case FaultKind.KUBELET_START:
+                return self._kube.start_kubelet(machine.name)
             case FaultKind.SLOW_START:
                 before, machine.start_delay = machine.start_delay, STARTS_LATE
                 return before != machine.start_delay
@@ -514,6 +516,20 @@ class MachineFaults:
                 return previous is not machine.forced_readiness
             case FaultKind.MEND:
                 return machine.clear_faults()
+        return self._inject_on_disk(kind, machine)
+
+    def _inject_on_disk(self, kind: FaultKind, machine: BaseMachine) -> bool:
+        match kind:
+            case FaultKind.WIPE:
+                return machine.wipe()
+            case FaultKind.NB_DAMAGED | FaultKind.SB_DAMAGED:
+                return machine.damage(Database.NB if kind is FaultKind.NB_DAMAGED else Database.SB)
+            case FaultKind.KEEP_COPY:
+                return machine.save_copy()
+            case FaultKind.STALE_DISK:
+                return self._machines.restore_copy(machine)
+            case FaultKind.FORGET | FaultKind.DISK_FULL | FaultKind.SLOW_DISK:
+                return machine.add_disk_fault(kind)
         raise NotImplementedError(f"fault {kind.value} cannot be injected on a machine")
 
     def count_fault_effects(self, kind: FaultKind, machine: BaseMachine) -> int:
@@ -524,6 +540,10 @@ class MachineFaults:
         """
         assert kind in LATENT_FAULTS, "only latent faults have an effect count"
         return self._machines.count_affected_messages() if kind in NETWORK_FAULTS else machine.count_fault_effects(kind)
+
+
+def _list_both_directions(hosts: Sequence[str], others: Sequence[str]) -> list[HostPair]:
+    return [pair for host in hosts for other in others for pair in ((host, other), (other, host))]
 
 
 def _inject_container_fault(kind: FaultKind, container: BaseContainer[Any]) -> bool:

@@ -14,7 +14,7 @@ from fake_kube.kube_ovn import OVS_DAEMONSET, install
 from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
-from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
+from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, Report, health
 from harness.cluster._ovs_restart.counting import SwitchReader
 from harness.cluster._ovs_restart.sb_remote import OVS_APP
 from harness.cluster._runs.commands import CommandLog
@@ -143,6 +143,19 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
     # -- observe ------------------------------------------------------------------------------------------------
 
+    def status(self, database: Database, node: str) -> Report:
+        if error := self.kube.find_kubelet_error(node):
+            return Report(node, database, None, error, query_failed=True)
+        return self.query_server(database, node)
+
+    def query_server(self, database: Database, node: str) -> Report:
+        """Query a server on its node. Unlike :meth:`status`, this does not need the kubelet."""
+        raise NotImplementedError
+
+    def _query_without_kubelet(self) -> tuple[Report, ...]:
+        nodes = [node for node in self.machines.hosts if self.kube.is_kubelet_stopped(node)]
+        return tuple([self.query_server(database, node) for node in nodes for database in DATABASES])
+
     def previous_log(self, pod: str, lines: int) -> Reply:
         """Return the last ``lines`` lines that the pod's previous container logged, like ``kubectl logs -p``."""
         with self.guard():
@@ -159,7 +172,8 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
             pods = [pod for pod in self.kube.pods.values() if pod.app == OVS_APP and pod.running and pod.node]
             for pod in pods:
                 is_listed = any(f"[{address}]" in read_ovn_remote(pod) for address in addresses)
-                if not is_listed and self._machine(str(pod.node)).powered:
+                can_exec = self._machine(str(pod.node)).powered and not self.kube.is_kubelet_stopped(str(pod.node))
+                if not is_listed and can_exec:
                     pod.ovn_remote = format_ovn_remote(addresses)
         return Reply(0, "")
 
@@ -183,11 +197,12 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
     def _run_on_machine(self, node: str, action: Callable[[BaseMachine], Reply]) -> Reply:
         machine = self._machine(node)
-        return (
-            action(machine)
-            if machine.powered
-            else Reply(255, f"ssh: connect to host {machine.address}: No route to host")
-        )
+        if not machine.powered:
+            return Reply(255, f"ssh: connect to host {machine.address}: No route to host")
+        # On a real cluster, ovnswap reaches a node's files through a pod.
+        if error := self.kube.find_kubelet_error(node):
+            return Reply(255, error)
+        return action(machine)
 
     def readdress(self, node: str, address: str) -> None:
         """Restart a node with a different address."""
@@ -259,7 +274,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
     def files(self, node: str) -> NodeFiles:
         node = node.partition("/")[0]
         machine = self._machine(node)
-        if not machine.powered:
+        if not machine.powered or self.kube.is_kubelet_stopped(node):
             return NodeFiles(node, None)
         return NodeFiles(node, machine.file_names(), tuple(self._database_copies(machine)))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.event_tags import Outage, StepEvent
 from harness.cluster.recording import MarkKind
 from harness.invariants.procedure import WorstMargin
@@ -71,6 +72,7 @@ class Timeline:
             return
         self._view = view
         self._observer.look(view)
+        view = with_lab_reports(view)
         if self._recorder is not None:
             self._recorder.observe(view)
         for database in DATABASES:

@@ -15,6 +15,7 @@ from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._ovs_restart.counting import watch_switches
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
@@ -48,7 +49,7 @@ def end_state(
     It includes the test client's rows on each live member, and the files on each ``retired`` node that still exists.
     ``expected`` holds the addresses that should be members, and ``before`` is the initial state of the cluster.
     """
-    view = executor.view()
+    view = with_lab_reports(executor.view())
     rows = {
         (database, node): executor.rows(database, node)
         for database in DATABASES
@@ -141,6 +142,7 @@ class Observer:
         """Forward ``view`` to the monitor, after forwarding all faults and Raft events that preceded it."""
         self.catch_up()
         self.last = view
+        view = with_lab_reports(view)
         if self.trace is not None:
             self.trace.record_poll(view)
         self.monitor.observe(view, tells_raft=not self._has_ordered_events)
@@ -151,7 +153,8 @@ class Observer:
         On backends where querying the cluster takes real time, return the most recent view instead. Another query
         would delay the operator's next change, which can be urgent, such as pausing a rollout.
         """
-        return self.last if self.last is not None and not self._has_ordered_events else self.lab.view()
+        view = self.last if self.last is not None and not self._has_ordered_events else self.lab.view()
+        return with_lab_reports(view)
 
     def catch_up(self) -> None:
         """Forward to the monitor the faults, Raft events and changes of quorum since the previous call."""
@@ -190,7 +193,7 @@ class Observer:
         ``how`` is done, refused, stopped or died. ``acts`` is the number of changes that were sent to the cluster.
         """
         self.catch_up()
-        view, world = self.lab.view(), self.monitor.context
+        view, world = with_lab_reports(self.lab.view()), self.monitor.context
         self.monitor.record_ending(Ending(self.lab.now(), how, acts, view, world.leaves, world.comes, reason))
 
 
@@ -376,7 +379,7 @@ class MonitoredExecutor(ObservedExecutor):
             self.record_initial_state(view)
         self.observer.look(view)
         if self._recorder is not None:
-            self._recorder.observe(view)
+            self._recorder.observe(with_lab_reports(view))
         self._on_margins({database.value: margin for database, margin in self._margin.margins.items()})
         return view
 

@@ -18,7 +18,7 @@ from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
-from harness.cluster import Database, kube_objects
+from harness.cluster import Database, Report, kube_objects
 from harness.cluster._runs.commands import CommandLog
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
@@ -165,13 +165,13 @@ class KindExecutor(KubernetesExecutor):
         self._clock = RealClock(1.0)
         self._cleanup.callback(self._clock.stop)
         self._sample_latency()
+        self._injector = KindFaults(installation.directory, self._address, self._run_in_pod)
         self._addresses = {node.name: node.address for node in self.view().nodes}
         family = socket.AF_INET6 if any(":" in address for address in self._addresses.values()) else socket.AF_INET
         self._family, self._tls = family, client_tls_context()
         highest_row = 0 if anew else self._highest_row_number()
         self._client = ProcessClient(self._new_socket, self._client_addresses, self.now, self._clock, highest_row)
         self._cleanup.callback(self._client.stop)
-        self._injector = KindFaults(installation.directory, self._address, self._run_in_pod)
         self._cleanup.callback(self._injector.clear_faults, tuple(self._addresses))
         self._check_fault: Callable[[Fault], None] = lambda fault: None
         """A hook that can reject a fault by raising an exception, before the fault is injected or scheduled."""
@@ -294,6 +294,9 @@ class KindExecutor(KubernetesExecutor):
         return self._addresses[node]
 
     # -- faults -----------------------------------------------------------------------------------------------------
+
+    def _query_without_kubelet(self) -> tuple[Report, ...]:
+        return self._injector.query_without_kubelet()
 
     def felt(self, fault: Fault) -> int:
         return self._injector.count_fault_effects(fault)

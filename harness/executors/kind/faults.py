@@ -9,7 +9,7 @@ import re
 import subprocess
 from collections.abc import Callable
 
-from harness.cluster import Database
+from harness.cluster import DATABASES, Database, Report, raft_status
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind, kinds_with
 from harness.errors import BadInput, OvnswapError
 
@@ -17,7 +17,10 @@ RAFT_PORTS = {
     kind: f"{{ {', '.join(str(database.raft_port) for database in FAULT_PROPERTIES[kind].partitioned_databases)} }}"
     for kind in kinds_with(lambda fault: fault.partitioned_databases)
 }
-"""The ports that each network fault blocks, in nft set syntax."""
+"""The Raft ports that each network fault blocks, in nft set syntax."""
+
+_CLIENT_PORTS = f"{{ {', '.join(str(database.client_port) for database in DATABASES)} }}"
+_BLOCKED_PORTS = RAFT_PORTS | {FaultKind.CLIENT_CUT: _CLIENT_PORTS}
 
 LOSS_PERCENT = 20
 """The percentage of packets that a lossy link drops."""
@@ -30,7 +33,8 @@ DAMAGED_DATABASE = {FaultKind.NB_DAMAGED: Database.NB, FaultKind.SB_DAMAGED: Dat
 SUPPORTED_FAULTS = frozenset(
     {
         *(FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.NODE_UP, FaultKind.PAUSE, FaultKind.RESUME),
-        *(FaultKind.WIPE, FaultKind.KEEP_COPY, FaultKind.STALE_DISK, *RAFT_PORTS, FaultKind.HEAL),
+        *(FaultKind.WIPE, FaultKind.KEEP_COPY, FaultKind.STALE_DISK, *_BLOCKED_PORTS, FaultKind.HEAL),
+        *(FaultKind.KUBELET_STOP, FaultKind.KUBELET_START),
         *DAMAGED_DATABASE,
     }
 )
@@ -40,6 +44,13 @@ STOPPING_MARKER = "/tmp/stopping"
 
 KILL_SERVERS_SCRIPT = "kill -9 $(pidof ovsdb-server ovn-northd)"
 """Run this in the ovn-central container. On the node, it would also kill the ovsdb-server of ovs-ovn."""
+
+_QUERY_SCRIPT = """for pid in $(pidof ovsdb-server); do
+  nsenter -t "$pid" -m ovs-appctl -T 2 -t "$1" cluster/status "$2" && exit
+done
+exit 1
+"""
+"""Run this on a node, which has no OVS tools. It uses those of a server's container."""
 
 
 def docker(*command: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
@@ -60,7 +71,8 @@ class KindFaults:
         self._address = address
         self._in_pod = in_pod
         self._down: dict[str, None] = {}
-        self._partitioned: dict[str, None] = {}
+        self._stopped_kubelets: dict[str, None] = {}
+        self._partitioned: dict[str, set[FaultKind]] = {}
         self._dropped: dict[str, int] = {}  # Packet counts from the nft tables that were already deleted, by node.
 
     def inject(self, fault: Fault) -> bool:
@@ -72,35 +84,48 @@ class KindFaults:
             return self._heal()
         if fault.kind is FaultKind.BRIDGE and len(fault.nodes) != 2:
             raise BadInput(f"the bridge fault requires exactly 2 nodes, got {len(fault.nodes)}", todo="specify 2 nodes")
-        if fault.kind in RAFT_PORTS:
+        if fault.kind in _BLOCKED_PORTS:
             changed = [self._partition(node, fault) for node in fault.nodes]
         else:
-            changed = [self._inject_on_node(fault.kind, node) for node in fault.nodes]
+            changed = [self._inject_on_machine(fault.kind, node) for node in fault.nodes]
         return any(changed)
 
     def count_fault_effects(self, fault: Fault) -> int:
         """Return the number of dropped packets to and from the fault's nodes."""
         return sum(self._dropped.get(node, 0) + self._count_dropped(node) for node in fault.nodes)
 
+    def query_without_kubelet(self) -> tuple[Report, ...]:
+        """Query the servers on the nodes whose kubelet is stopped."""
+        nodes = list(self._stopped_kubelets)  # A timed fault can change the dictionary from another thread.
+        return tuple(_query_server(node, database) for node in nodes for database in DATABASES)
+
     def clear_faults(self, nodes: tuple[str, ...]) -> None:
-        """Clear all network faults, and unpause or start the given nodes where necessary."""
+        """Clear all network faults, and unpause or start the given nodes and their kubelets where necessary."""
         self._heal()
         for node in nodes:
             if _container_state(node) == "paused":
                 docker("unpause", node)
             if node in self._down:
                 docker("start", node)
+            self._start_kubelet(node)
 
-    def _inject_on_node(self, kind: FaultKind, node: str) -> bool:
-        directory = self._directory
+    def _stop_kubelet(self, node: str) -> bool:
+        if node in self._stopped_kubelets or not _run_on_node(node, "systemctl stop kubelet"):
+            return False
+        self._stopped_kubelets[node] = None
+        return True
+
+    def _start_kubelet(self, node: str) -> bool:
+        if node not in self._stopped_kubelets or not _run_on_node(node, "systemctl start kubelet"):
+            return False
+        self._stopped_kubelets.pop(node, None)
+        return True
+
+    def _inject_on_machine(self, kind: FaultKind, node: str) -> bool:
         match kind:
-            case FaultKind.CRASH:
-                # Kill the servers and their monitors together. Then stop the start script, so that the container exits.
-                return self._in_pod(node, f"{KILL_SERVERS_SCRIPT} && kill 1")
-            case FaultKind.STOP:
-                return self._in_pod(node, f"[ ! -e {STOPPING_MARKER} ] && touch {STOPPING_MARKER} && kill 1")
             case FaultKind.NODE_DOWN:
                 self._down[node] = None
+                self._stopped_kubelets.pop(node, None)  # systemd starts the kubelet at the next boot.
                 return _container_state(node) == "running" and docker("kill", node).returncode == 0
             case FaultKind.NODE_UP:
                 self._down.pop(node, None)
@@ -109,6 +134,20 @@ class KindFaults:
                 return docker("pause", node).returncode == 0
             case FaultKind.RESUME:
                 return docker("unpause", node).returncode == 0
+            case FaultKind.KUBELET_STOP:
+                return self._stop_kubelet(node)
+            case FaultKind.KUBELET_START:
+                return self._start_kubelet(node)
+        return self._inject_on_servers(kind, node)
+
+    def _inject_on_servers(self, kind: FaultKind, node: str) -> bool:
+        directory = self._directory
+        match kind:
+            case FaultKind.CRASH:
+                # Kill the servers and their monitors together. Then stop the start script, so that the container exits.
+                return self._in_pod(node, f"{KILL_SERVERS_SCRIPT} && kill 1")
+            case FaultKind.STOP:
+                return self._in_pod(node, f"[ ! -e {STOPPING_MARKER} ] && touch {STOPPING_MARKER} && kill 1")
             case FaultKind.WIPE:
                 return _run_on_node(
                     node, f'[ -n "$(ls -A {directory} 2>/dev/null)" ] && find {directory} -mindepth 1 -delete'
@@ -132,8 +171,8 @@ class KindFaults:
                 raise BadInput(f"fault {kind.value} cannot be injected on a single node")
 
     def _partition(self, node: str, fault: Fault) -> bool:
-        """Drop all or some Raft packets between ``node`` and the nodes that the fault separates from it."""
-        if node in self._partitioned:
+        """Drop all or some packets between ``node`` and the hosts that the fault separates from it."""
+        if fault.kind in self._partitioned.get(node, ()):
             return False
         same_side = ", ".join(self._address(other) for other in fault.nodes if fault.kind is not FaultKind.BRIDGE)
         other_side = f"!= {{ {same_side} }}"  # Match all nodes that the fault does not name.
@@ -145,15 +184,17 @@ class KindFaults:
         hooks = {"output": "daddr"} if fault.kind is FaultKind.ONE_WAY else {"output": "daddr", "input": "saddr"}
         for hook, side in hooks.items():
             rules.append(f"add chain {NFT_TABLE} {hook} {{ type filter hook {hook} priority 0; }}")
+            # The servers' own probes and tools use the loopback interface.
+            rules.append(f"add rule {NFT_TABLE} {hook} {'oif' if hook == 'output' else 'iif'} lo accept")
             rules += [
                 f"add rule {NFT_TABLE} {hook} {family} {side} {other_side} tcp "
-                f"{port} {RAFT_PORTS[fault.kind]} {sampling}counter drop"
+                f"{port} {_BLOCKED_PORTS[fault.kind]} {sampling}counter drop"
                 for port in ("dport", "sport")
             ]
         process = docker("exec", "-i", node, "nft", "-f", "-", stdin="\n".join(rules) + "\n")
         if process.returncode != 0:
             raise OvnswapError(f"nft failed on {node}: {process.stderr.strip()}")
-        self._partitioned[node] = None
+        self._partitioned.setdefault(node, set()).add(fault.kind)
         return True
 
     def _count_dropped(self, node: str) -> int:
@@ -169,6 +210,14 @@ class KindFaults:
             docker("exec", node, "nft", "delete", "table", *NFT_TABLE.split())
             del self._partitioned[node]
         return healed
+
+
+def _query_server(node: str, database: Database) -> Report:
+    process = docker("exec", node, "sh", "-c", _QUERY_SCRIPT, "sh", database.control, database.schema)
+    try:
+        return Report(node, database, raft_status.parse(process.stdout))
+    except raft_status.StatusError:
+        return Report(node, database, None, process.stderr.strip() or "the server is not running")
 
 
 def _run_on_node(node: str, script: str) -> bool:

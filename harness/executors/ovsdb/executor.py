@@ -254,7 +254,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         queries = [functools.partial(self.status, database, node) for database in DATABASES for node in pods]
         reports = tuple(self._query_workers.run_all(queries))
         if self._quorum_watcher is not None:
-            self._quorum_watcher.update(reports)
+            self._quorum_watcher.update(report for report in reports if not report.query_failed)
         return reports
 
     def watch_quorum(self) -> QuorumReader:
@@ -265,10 +265,10 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return self._quorum_watcher.open_reader()
 
     def _query_running_servers(self, watcher: QuorumWatcher) -> None:
-        queries = [functools.partial(self.status, database, node) for database, node in watcher.running_servers()]
+        queries = [functools.partial(self.query_server, database, node) for database, node in watcher.running_servers()]
         watcher.update(self._query_workers.run_all(queries))
 
-    def status(self, database: Database, node: str) -> Report:
+    def query_server(self, database: Database, node: str) -> Report:
         machine = self.machines.require_machine(node)
         reply = self._send_control_command(machine, database, "cluster/status", database.schema)
         if not reply.ok:
@@ -285,6 +285,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return self._appctl(self.machines.require_machine(node), database, "cluster/status", database.schema)
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
+        if self.kube.is_kubelet_stopped(node):
+            return {}
         log = log_files.read(self.machines.require_machine(node).database_path(database))
         servers = log.servers if log is not None else {}
         return {sid: self._network.to_displayed_addresses(address) for sid, address in servers.items()}
@@ -349,11 +351,15 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return self._appctl(self.machines.require_machine(node), database, *command)
 
     def control_northd(self, node: str, *commands: str) -> Reply:
+        if error := self.kube.find_kubelet_error(node):
+            return Reply(1, error)
         socket = self.machines.require_machine(node).northd_control
         script = f'for command; do ovs-appctl -T {COMMAND_TIMEOUT // 2} -t "$0" "$command"; done'
         return self._run("sh", "-c", script, str(socket), *commands)
 
     def backup(self, database: Database, via: str) -> Reply:
+        if error := self.kube.find_kubelet_error(via):
+            return Reply(1, error)
         directory = self._directory / "backups"
         directory.mkdir(exist_ok=True)
         path = directory / f"{via}-{database.file}.{time.time_ns()}.backup"
@@ -413,6 +419,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return self._run("mv", str(path.with_name(database.standalone)), str(path))
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
+        if error := self.kube.find_kubelet_error(via):
+            return Reply(1, error)
         socket = f"unix:{self.machines.require_machine(via).database_socket_path(database)}"
         command = ("ovsdb-client", f"--timeout={COMMAND_TIMEOUT}", "restore", socket, database.schema)
         try:
@@ -424,6 +432,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
         """See :class:`harness.executor.BackupRestores`."""
+        if error := self.kube.find_kubelet_error(via):
+            return Reply(1, error)
         socket = self.machines.require_machine(via).database_socket_path(database)
         return _run_with_input(TRANSACT, transaction, str(socket))
 
@@ -444,6 +454,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def _appctl(self, host: ProcessMachine, database: Database, *command: str) -> Reply:
         """Run ovs-appctl as an operator would. Raises :class:`Inconclusive` if the server does not respond in time."""
+        if error := self.kube.find_kubelet_error(host.name):
+            return Reply(1, error)
         return self._run(
             "ovs-appctl", "-T", str(COMMAND_TIMEOUT), "-t", str(host.control_socket_path(database)), *command
         )
@@ -507,7 +519,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def _leader(self, database: Database) -> tuple[str, int]:
         """Return the address and term of the leader with the highest term, or ("", 0) if there is no leader."""
         statuses = [
-            (self.machines.require_machine(node), self.status(database, node).status)
+            (self.machines.require_machine(node), self.query_server(database, node).status)
             for node in self._poll_objects().central
         ]
         leaders = [(status.term, host.address) for host, status in statuses if status is not None and status.is_leader]
@@ -515,6 +527,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return address, term
 
     def file_damage(self, database: Database, node: str) -> str | None:
+        if self.kube.is_kubelet_stopped(node):
+            return None
         path = self.machines.require_machine(node).database_path(database)
         for _ in range(MAX_CHECK_ATTEMPTS):
             reply = self._run("ovsdb-tool", "check-cluster", str(path))

@@ -18,6 +18,9 @@ from harness.executors.base_runtime import CLIENT, BaseRuntime, HostPair
 from harness.executors.sim.machine import SharedSimState, SimulatedMachine
 from harness.executors.sim.ovn_central import SimulatedContainer
 
+_CLIENT_PORT = str(Database.NB.client_port)
+"""The port that stands for both client ports, because no fault blocks only one of them."""
+
 
 class SimulatedRuntime(BaseRuntime[SimulatedMachine, SimulatedContainer]):
     """The container runtime for the simulated machines that share one ``world``."""
@@ -63,15 +66,18 @@ class SimulatedRuntime(BaseRuntime[SimulatedMachine, SimulatedContainer]):
     # -- network -------------------------------------------------------------------------------------------------------
 
     def is_reachable(self, source: SimulatedMachine, target: SimulatedMachine) -> bool:
-        """Return whether a request from ``source`` reaches ``target`` and the response gets back."""
+        """Return whether a client request from ``source`` reaches ``target`` and the response gets back."""
         if not (source.powered and target.powered):
             return False
         sender, receiver = source.address, target.address
-        return not self._cut or ((sender, receiver, "") not in self._cut and (receiver, sender, "") not in self._cut)
+        return not self._cut or not (self._blocks_clients(sender, receiver) or self._blocks_clients(receiver, sender))
 
     def is_isolated(self, machine: SimulatedMachine) -> bool:
         """Return whether a partition separates ``machine`` from the client."""
-        return (machine.address, CLIENT, "") in self._cut
+        return bool(self._cut) and self._blocks_clients(machine.address, CLIENT)
+
+    def _blocks_clients(self, sender: str, receiver: str) -> bool:
+        return (sender, receiver, "") in self._cut or (sender, receiver, _CLIENT_PORT) in self._cut
 
     def set_link(self, machine: SimulatedMachine, up: bool) -> None:
         (self.world.network.host_up if up else self.world.network.host_down)(machine.address)

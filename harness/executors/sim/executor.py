@@ -147,7 +147,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         """Return the Raft status of nb and then of sb on each node. Only the keys of ``pods`` (node names) are used."""
         return tuple([self.status(database, node) for database in DATABASES for node in pods])
 
-    def status(self, database: Database, node: str) -> Report:
+    def query_server(self, database: Database, node: str) -> Report:
         machine = self.machines.find_by_name(node) or self._machine(node)
         server = machine.server(database)
         if server is None or server.paused or not machine.powered:
@@ -163,6 +163,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         return Reply(0, raft_status.render(report.status)) if report.status is not None else Reply(2, report.error)
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
+        if self.kube.is_kubelet_stopped(node):
+            return {}
         disk = self._machine(node).disks.get(database)
         return disk.configuration() if disk is not None else {}
 
@@ -212,7 +214,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
                 self._record_quorum(database)
 
     def _record_quorum(self, database: Database) -> None:
-        reports = [self.status(database, machine.name) for machine, _ in self.machines.servers(database)]
+        reports = [self.query_server(database, machine.name) for machine, _ in self.machines.servers(database)]
         self._quorum_log.record(self.now(), database, reports)
 
     def _machine(self, node: str) -> SimulatedMachine:
@@ -238,6 +240,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     # -- act ----------------------------------------------------------------------------------------------------
 
     def send_command(self, database: Database, node: str, *command: str) -> Reply:
+        if error := self.kube.find_kubelet_error(node):
+            return Reply(1, error)
         process = self._machine(node).server(database)
         if process is None or process.paused:
             return Reply(1, UNREACHABLE_MESSAGE)
@@ -252,10 +256,14 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         return Reply(reply.code, reply.text)
 
     def control_northd(self, node: str, *commands: str) -> Reply:
+        if error := self.kube.find_kubelet_error(node):
+            return Reply(1, error)
         replies = [self._northd.control(self._machine(node), command) for command in commands]
         return Reply(replies[-1].code, "\n".join(reply.text for reply in replies if reply.text))
 
     def backup(self, database: Database, via: str) -> Reply:
+        if error := self.kube.find_kubelet_error(via):
+            return Reply(1, error)
         server = self._machine(via).server(database)
         if server is None:
             return Reply(1, UNREACHABLE_MESSAGE)
@@ -276,6 +284,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
 
         The transaction adds one row and deletes none, because the contents of a backup are not simulated.
         """
+        if error := self.kube.find_kubelet_error(via):
+            return Reply(1, error)
         server = self._machine(via).server(database)
         if server is None or server.paused:
             return Reply(1, UNREACHABLE_MESSAGE)
@@ -340,7 +350,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         message_trace.at_next_election(self.machines.world.network, self._raft_clock, terms, act)
         return True
 
-    def file_damage(self, database: Database, node: str) -> str:
+    def file_damage(self, database: Database, node: str) -> str | None:
+        if self.kube.is_kubelet_stopped(node):
+            return None
         disk = self._machine(node).disks.get(database)
         if disk is None:
             return f"{database.file} is missing or unreadable"

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from harness.cluster import DATABASES, health
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.forecast import Standing
 from harness.executor import Capability, LabExecutor, WaitTimeout
@@ -33,7 +34,7 @@ class ToleranceWatch:
     def standings(self) -> tuple[Standing, ...]:
         """Return the configured and the running members of nb and of sb."""
         if self._read_changes is None:
-            view = self._lab.view()
+            view = with_lab_reports(self._lab.view())
             return tuple(Standing(health.member_hosts(view, db), health.running_hosts(view, db)) for db in DATABASES)
         for sample in self._read_changes():
             self._reported[sample.database] = Standing(sample.members, sample.running)

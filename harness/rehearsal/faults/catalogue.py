@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.addresses import host_of
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
 from harness.errors import BadInput
@@ -186,6 +187,16 @@ _ALL_FAULTS = (
     NamedFault("lost-lock", "the run loses its lock and may then only pause the rollout", hands=OperatorFault.LOCK),
     NamedFault("slow-answers", "server responses take 15 s for two minutes", hands=OperatorFault.SLOW),
     NamedFault("clock", "the Kubernetes clock jumps one hour ahead of the operator's clock", hands=OperatorFault.CLOCK),
+    _temporary_fault(
+        "kubelet-stop",
+        "the kubelet is stopped for two minutes, while the servers keep running",
+        _F.KUBELET_STOP,
+        120.0,
+        _F.KUBELET_START,
+    ),
+    _temporary_fault(
+        "clients-only", "only the node's traffic on the client ports is blocked for 45 s", _F.CLIENT_CUT, 45.0, _F.HEAL
+    ),
 )
 
 FAULTS = {fault.name: fault for fault in _ALL_FAULTS}
@@ -248,6 +259,7 @@ def resolve_role(target: str, view: ClusterView, *, old_node: str = "", new_node
         return first_in_node_ips(view)
     if target in ("leaver", "newcomer"):
         return old_node if target == "leaver" else new_node
+    view = with_lab_reports(view)
     database, _, role = target.partition("-")
     leader = _leader(view, Database(database))
     if role == "leader":

@@ -120,7 +120,7 @@ class DerivedObjects:
             meta = self._build_metadata("Lease", node.name, 0.0) | {"namespace": "kube-node-lease"}
             renewed = self._kube.now() // 10 * 10
             # A node is marked NotReady one grace period after its last renewal, so derive the renewal time from that.
-            if not node.alive:
+            if not node.alive or self._kube.is_kubelet_stopped(node.name):
                 marked_at = parse_timestamp(node.item["status"]["conditions"][-1]["lastTransitionTime"])
                 renewed = max(marked_at - self._kube.kubernetes.node_grace_period, 0.0)
             when = self._clock.stamp(renewed).replace("Z", ".000000Z")

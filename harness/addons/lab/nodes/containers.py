@@ -77,6 +77,8 @@ class Containers:
             raise NotRunning(f'unable to upgrade connection: container not found ("{selected["name"]}")')
         if not machine.powered:
             raise NotRunning(f"error dialing backend: dial tcp {machine.address}:10250: i/o timeout")
+        if error := self._cluster.kube.find_kubelet_error(machine.name):
+            raise NotRunning(error)
         volumes = {volume["name"]: (volume.get("hostPath") or {}).get("path") for volume in spec.get("volumes") or []}
         node = self.nodes.files(machine.name)
         _create_logs(node, _NODE_LOGS + _CENTRAL_LOGS if machine.has_run_central else _NODE_LOGS)

@@ -35,7 +35,7 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster import DATABASES, Database, _northd_lock, northd_probe
+from harness.cluster import DATABASES, Database, _northd_lock, northd_probe, raft_status
 from harness.cluster._backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster._backups.row_difference import TRANSACTION_COMMENT
 from harness.cluster._ports.router_ports import SELECT_ROUTER_PORTS
@@ -335,8 +335,8 @@ class OvnTools:
         if verb in ids or verb == "ovsdb-server/get-db-storage-status":
             return 0, ids.get(verb, "status: ok")
         if verb == "cluster/status":
-            status = self._cluster.status_text(database, self._machine.name)
-            return status.code, status.text
+            report = self._cluster.query_server(database, self._machine.name)
+            return (2, report.error) if report.status is None else (0, raft_status.render(report.status))
         if verb == "cluster/failure-test" and rest != ["transfer-leadership"]:
             raise Unknown(f"cluster/failure-test {' '.join(rest)}: not supported by the lab")
         changes: dict[str, Callable[[], CommandReply]] = {

@@ -36,10 +36,12 @@ def system_programs(cluster: LabCluster, node: str) -> dict[str, ShellProgram]:
             raise Unknown(
                 f"systemctl {' '.join(call.words)}: not supported by the lab (try reboot, or stop|start kubelet)"
             )
-        with cluster.guard():
-            if verb == "stop":
-                kube.node_down(node, frozen=True)  # Containers keep running without the kubelet.
-            elif not kube.node_up(node) and verb == "restart":
+        if verb == "stop":
+            cluster.inject(Fault(FaultKind.KUBELET_STOP, (node,)))
+        elif kube.is_kubelet_stopped(node):
+            cluster.inject(Fault(FaultKind.KUBELET_START, (node,)))
+        elif verb == "restart":
+            with cluster.guard():
                 kube.restart_kubelet(node)
         return 0
 

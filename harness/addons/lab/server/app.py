@@ -587,7 +587,9 @@ class ApiServer(ChangeLog):
     async def _handle_log(
         self, request: web.Request, request_target: RequestTarget, options: ResponseOptions
     ) -> web.StreamResponse:
-        self.objects.get(request_target.resource, request_target.namespace, request_target.name)
+        pod = self.objects.get(request_target.resource, request_target.namespace, request_target.name)
+        if error := self.cluster.kube.find_kubelet_error(pod["spec"].get("nodeName") or ""):
+            raise Refusal(500, "InternalError", error)
         tail = request.query.get("tailLines", "")
         if options.is_true("previous"):
             if (log := self.cluster.machines.previous_log(request_target.name)) is None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.observed_steps import find_kicks
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.executors.sim.executor import SimulatedExecutor
@@ -81,7 +82,7 @@ class ActionReporter:
         central = self._cluster.kube.store.find("Deployment", self._cluster.spec.namespace, CENTRAL)
         template = central["spec"]["template"] if central is not None else None
         is_powered = machine is not None and machine.powered
-        return _State(self._cluster.now(), self._cluster.view(), running, files, template, is_powered)
+        return _State(self._cluster.now(), with_lab_reports(self._cluster.view()), running, files, template, is_powered)
 
     def _report(self, request: RecordedRequest, node: str, before: _State) -> _State:
         """Report what ``request`` has changed since the state ``before``, and return the current state."""

@@ -28,7 +28,7 @@ class StepObserver:
         self.initial_view = cluster.view()
 
     def _list_node_files(self) -> set[tuple[str, str]]:
-        names = {node.name: self._cluster.files(node.name).names or () for node in self.initial_view.nodes}
+        names = {machine.name: machine.file_names() for machine in self._cluster.machines if machine.powered}
         return {(node, database.file) for node in names for database in DATABASES if database.file in names[node]}
 
     def before(self, request: RecordedRequest) -> None:
