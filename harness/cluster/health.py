@@ -12,9 +12,10 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster._runs.symptom import with_symptom
+from harness.cluster._unqueried import describe_missing_leader, find_unqueried_voters
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG
-from harness.cluster.problem_tags import ForeignServer, NoLeader, ProblemKind, StaleMembers, Unresponsive
+from harness.cluster.problem_tags import ForeignServer, ProblemKind, StaleMembers, Unresponsive
 from harness.util.phrases import count_noun
 from harness.util.tagged_text import tag
 
@@ -158,7 +159,7 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
         departing = [pair for pair in rival_leaders(view, database) if host_of(pair[1].address) in ignore]
         leaders = [pair for pair in leaders if pair not in departing]
     if not leaders:
-        return [tag(with_symptom(f"{database} has no leader", "no leader"), NoLeader(database))]
+        return [describe_missing_leader(view, database)]
     if len(leaders) > 1:
         claims = ", ".join(f"{node} (term {status.term})" for node, status in leaders)
         return [with_symptom(f"{database}: more than one server claims to be the leader: {claims}", "several leaders")]
@@ -221,7 +222,10 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
         is_unqueried = view.leader_is_derived(database) and view.report(database, view.name_at(host)) is None
         if is_unqueried:
             return []
-        return [tag(_describe_server(database, entry, "does not respond", "unresponsive"), Unresponsive(host))]
+        text = "does not respond"
+        if host in find_unqueried_voters(view, database):
+            text = f"still votes, but cannot be queried; check the kubelet on {view.name_at(host)}"
+        return [tag(_describe_server(database, entry, text, "unresponsive"), Unresponsive(host))]
     if not status.is_member:
         text = f"is not an active member: its status is {status.status!r}"
         return [_describe_server(database, entry, text, f"status {status.status}")]
@@ -354,7 +358,7 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
     """
     pair = view.leader(database)
     if pair is None:
-        return f"{database} has no leader"
+        return describe_missing_leader(view, database)
     node, leader = pair
     if leader.entry_at(host):
         return f"{database} leader on {node} still lists a member at {host}"

@@ -14,6 +14,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster._running_releases import find_central_releases
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
+from harness.cluster.exec_errors import is_kubelet_stopped
 from harness.cluster.health import majority
 from harness.cluster.kube_ovn_releases import always_compacts
 from harness.cluster.names import MONITOR
@@ -24,6 +25,7 @@ from harness.errors import BadInput, NothingToDo
 from harness.procedures import diagnosis
 from harness.procedures._advice.remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import non_members, tls
 from harness.procedures.diagnosis.servers import pods_are_listed
@@ -543,6 +545,11 @@ def _find_blocking_findings(view: ClusterView, node: Node, files: Files, down: t
 
 
 def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
+    # A node stays Ready for about 45 s after its kubelet has stopped.
+    if any(report.node == node.name and is_kubelet_stopped(report.error) for report in view.reports):
+        seen = f"the kubelet on {node.name} is not running"
+        why = "the repair would kick a member that may be healthy, and could not restart its pod"
+        return [Check("NODE", REFUSED, seen, why, *advise_kubelet_restart(view, node), hosts=(node.address,))]
     if not lookup.has_node_object(view, node) or not node.ready:
         seen, why = f"node {node.name} is not Ready", "only a running node can be repaired"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster._ovs_restart.deferred_lists import find_deferred
+from harness.cluster._unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Standing
@@ -140,7 +141,10 @@ def build_status_report(
     """
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
     unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
-    nodes = tuple(_node_row(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
+    unqueried = {(report.database, report.node) for report in find_failed_queries(view)}
+    nodes = tuple(
+        _node_row(view, node, (files or {}).get(node.name), unqueried=unqueried) for node in (*view.nodes, *unknown)
+    )
     has_begun = change is not None and not change.is_reservation
     findings = _quote_remaining_pods(view, diagnose(view, files, begun=has_begun))
     change = change or _detect_manual_change(view, files, findings)
@@ -218,12 +222,21 @@ def _detect_manual_change(
     )
 
 
+def _find_voting_hosts(view: ClusterView, database: Database) -> frozenset[str]:
+    """Return the hosts that can help to commit a write, including those that only their peers can reach."""
+    unqueried = find_unqueried_voters(view, database)
+    if (leader := view.leader(database)) is not None:
+        unqueried -= {host_of(entry.address) for entry in leader[1].servers if health.is_lagging(entry, leader[1])}
+    return health.storing_hosts(view, database) | unqueried
+
+
 def _database_row(view: ClusterView, database: Database) -> DatabaseRow:
-    standing = Standing(health.member_hosts(view, database), health.storing_hosts(view, database))
+    standing = Standing(health.member_hosts(view, database), _find_voting_hosts(view, database))
     pair = view.leader(database)
     ids = sorted({status.cluster_id[:4] for _, status in view.statuses(database) if status.cluster_id})
     entries = pair[1].servers if pair else ()
     matched = [entry.match_index for entry in entries if entry.match_index is not None]
+    running = health.running_hosts(view, database) | find_unqueried_voters(view, database)
     return DatabaseRow(
         name=database.value,
         cluster_id="+".join(ids) or "unknown",
@@ -231,16 +244,18 @@ def _database_row(view: ClusterView, database: Database) -> DatabaseRow:
         leader=pair[0] if pair else "",
         leader_server=pair[1].server_id[:4] if pair else "",
         voters=len(standing.members),
-        alive=len((standing.live if pair else health.running_hosts(view, database)).intersection(standing.members)),
+        alive=len((standing.live if pair else running).intersection(standing.members)),
         quorum=standing.needed,
         tolerates=standing.margin,
         lag=max((pair[1].log_end - 1 - index for index in matched), default=0) if pair else None,
     )
 
 
-def _node_row(view: ClusterView, node: Node, files: NodeFiles | None) -> NodeStatusRow:
+def _node_row(
+    view: ClusterView, node: Node, files: NodeFiles | None, *, unqueried: set[tuple[Database, str]]
+) -> NodeStatusRow:
     key, value = view.label
-    servers = {db.value: _server_state(view, db, node.address) for db in DATABASES}
+    servers = {db.value: _server_state(view, db, node, unqueried=unqueried) for db in DATABASES}
     pod, pod_status = view.central_pod(node.name), "-"
     if pod is not None:
         running = "NotReady" if pod.phase == "Running" else pod.phase
@@ -264,15 +279,19 @@ def client_workloads(view: ClusterView) -> tuple[Workload, ...]:
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)
 
 
-def _server_state(view: ClusterView, database: Database, address: str) -> tuple[tuple[str, ...], str]:
-    """Return the server IDs configured at ``address`` and a short description of the server's state."""
+def _server_state(
+    view: ClusterView, database: Database, node: Node, *, unqueried: set[tuple[Database, str]]
+) -> tuple[tuple[str, ...], str]:
+    """Return the server IDs configured on ``node`` and a short description of the server's state."""
+    address = node.address
+    name = node.name if view.node(node.name) is not None else address
     entries = [entry for entry in health.members(view, database) if host_of(entry.address) == address]
     statuses = [status for _, status in view.statuses(database) if host_of(status.address) == address]
     sids = tuple(entry.sid4 for entry in entries)
     if not statuses:
-        node = view.node_at(address)
-        report = view.report(database, node.name) if node is not None and node.ready else None
-        return sids, "unknown" if report is not None and report.query_failed else "silent" if sids else ""
+        if (database, name) in unqueried:
+            return sids, "unknown"
+        return sids, "silent" if sids else ""
     if health.is_foreign(view, database, statuses[0]):
         return sids, f"other cluster {statuses[0].nickname}"
     if any(status.is_leader for status in statuses):

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import DATABASES, Pod, Report
-from harness.cluster.exec_errors import is_access_failure
+from harness.cluster.exec_errors import is_access_failure, is_kubelet_stopped
 
 _ERROR_PREFIX = "error: "
 """The prefix that collect.sh gives to each line of a failed request's error."""
@@ -15,7 +15,7 @@ _REDACTED_ACCESS_FAILURES = ("forbidden", "unauthorized")
 
 
 class FailedRequest(NamedTuple):
-    """A failed ``kubectl get``, or an exec into ``pod`` that Kubernetes did not allow."""
+    """A failed ``kubectl get``, or an exec into ``pod`` that was denied or did not reach the kubelet."""
 
     source: InputLocation
     error: str
@@ -29,14 +29,16 @@ def find_failed_requests(section: CommandSection, command: ParsedCommand) -> Ite
     error = section.text.partition("\n")[0].removeprefix(_ERROR_PREFIX)
     if "get" in command.words:
         yield FailedRequest(section.source(), error, "")
-    elif command.pod and (is_access_failure(error) or error.lower() in _REDACTED_ACCESS_FAILURES):
+    elif command.pod and (
+        is_access_failure(error) or is_kubelet_stopped(error) or error.lower() in _REDACTED_ACCESS_FAILURES
+    ):
         yield FailedRequest(section.source(), error, command.pod)
 
 
 def report_failed_queries(
     reports: Sequence[Report], pods: Iterable[Pod], failures: Sequence[FailedRequest]
 ) -> tuple[Report, ...]:
-    """Return ``reports`` with a failed query for each server that has no report because its exec was not allowed."""
+    """Return ``reports`` with a failed query for each server that has no report because its exec did not start."""
     errors = {failure.pod: failure.error for failure in failures}
     known = {(report.node, report.database) for report in reports}
     failed = (

@@ -24,6 +24,7 @@ from harness.cluster import (
 )
 from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster._running_releases import find_central_releases, find_deleting_release
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.cluster.problem_tags import ForeignServer, ProblemKind
@@ -32,6 +33,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import node_lists as lists
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis._upgrades import advise_upgrade
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
@@ -158,6 +160,8 @@ def manual_advice(view: ClusterView, database: Database, host: str) -> str:
     if answer is not None:
         return _advise_on_lagging_member(view, database, host, answer)
     node = view.node_at(host)
+    if node is not None and not node.ready and host in find_unqueried_voters(view, database):
+        return advise_kubelet_restart(view, node)[0]
     if node is None or not node.ready or lists.reconcile_commands(view, (host,)):
         return ""
     if any(hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)):

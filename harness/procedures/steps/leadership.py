@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
 from harness.cluster._transfer_risk import can_transfer_stop_leader, select_databases
+from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.executor import Executor
@@ -221,7 +222,7 @@ class KeepTogether(Goal):
     def pending(self, view: ClusterView) -> str | None:
         leaders = find_leader_hosts(view)
         if missing := [database for database in DATABASES if database not in leaders]:
-            return f"{missing[0]} has no leader"
+            return describe_missing_leader(view, missing[0])
         if are_leaders_split(leaders.values(), (self.leaver, self.newcomer)):
             return f"{self.leaver} leads one database and {self.newcomer} the other"
         return None

@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
 from harness.cluster._transfer_risk import is_transfer_safe
+from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
@@ -78,7 +79,7 @@ class Backup(Step):
             return (
                 None
                 if has_leader
-                else Problem(f"cannot back up {self.database}, because {self.database} has no leader")
+                else Problem(f"cannot back up {self.database}, because {describe_missing_leader(view, self.database)}")
             )
         report = view.report(self.database, self.source)
         if report is not None and report.status is None:  # Without a leader, the liveness probe restarts the pod.

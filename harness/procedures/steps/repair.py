@@ -15,6 +15,7 @@ from functools import cache
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
+from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import reason_to_keep_files, unread_files
 from harness.cluster.forecast import Forecast, Impact
@@ -283,7 +284,7 @@ class RemoveStale(Goal):
 
     def pending(self, view: ClusterView) -> str | None:
         if (leader := view.leader(self.database)) is None:
-            return f"{self.database} has no leader"
+            return describe_missing_leader(view, self.database)
         if _runs_alone(view, self.database, self.address):
             return f"only the {self.database} server on {self.node} responds"
         if stale := find_stale_entries(view, self.database, self.address):

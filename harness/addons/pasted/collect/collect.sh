@@ -42,7 +42,8 @@ ask() {
   shift
   { complaint=$("$@" 2>&1 >&3 3>&-) && code=0 || code=$?; } 3>&1
   [ "$code" = 0 ] && return
-  complaint=$(printf '%s\n' "$complaint" | cut -c 1-300)
+  # A kubelet error quotes the exec URL, whose query has the whole script. The cause follows it.
+  complaint=$(printf '%s\n' "$complaint" | sed 's/?command=[^"]*"/"/' | cut -c 1-300)
   printf '$ %s\n' "$typed"
   printf '%s\n' "$complaint" | sed 's/^error: //; s/^/error: /'
   say "command failed: $typed"
@@ -308,7 +309,7 @@ function release(image) {
 BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]] }
 /^error: / {
   why = "error: "
-  $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|no such host|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
+  $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|no such host|:10250: connect: connection refused|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
 }
 /^log: / { # Keep only the time, the level, the name of the database and the phrase that gives the cause.
   if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from harness.cluster import ClusterView, Report
+from harness.cluster import ClusterView, Node, Report
+from harness.cluster._unqueried import find_failed_queries, find_unqueried_voters
+from harness.cluster.exec_errors import is_kubelet_stopped
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files, condition
 from harness.procedures.diagnosis.servers import configured_servers
 
@@ -21,7 +24,7 @@ def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check 
     otherwise. Failures on ``lost_nodes`` are ignored. These are the names or addresses of nodes that the operator has
     declared permanently lost.
     """
-    failed = _failed_queries(view, lost_nodes)
+    failed = find_failed_queries(view, lost_nodes)
     if all(
         view.leader(report.database) is not None and not view.leader_is_derived(report.database) for report in failed
     ):
@@ -34,25 +37,12 @@ def detect_exec_failure(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each node where exec failed although the leader still receives messages from its servers.
 
     If the leader receives no messages either, the member is down, and other conditions report it. :func:`unknown_state`
-    covers the case without a leader.
+    covers the case without a leader, and the condition ``node-silent`` covers a NotReady node.
     """
-    failed = [report for report in _failed_queries(view) if is_heard_by_leader(view, report)]
+    failed = [report for report in find_failed_queries(view) if is_heard_by_leader(view, report)]
     for node in view.nodes if failed else ():
-        if here := [report for report in failed if report.node == node.name]:
+        if node.ready and (here := [report for report in failed if report.node == node.name]):
             yield replace(_exec_failure_finding(view, here), hosts=(node.address,))
-
-
-def _failed_queries(view: ClusterView, lost_nodes: Collection[str] = ()) -> list[Report]:
-    """Return the failed queries on Ready nodes. On other nodes, exec is expected to fail."""
-    return [
-        report
-        for report in view.reports
-        if report.query_failed
-        and (node := view.node(report.node)) is not None
-        and node.ready
-        and node.name not in lost_nodes
-        and node.address not in lost_nodes
-    ]
 
 
 def is_heard_by_leader(view: ClusterView, report: Report) -> bool:
@@ -69,7 +59,7 @@ def is_heard_by_leader(view: ClusterView, report: Report) -> bool:
 def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
     nodes = ", ".join(dict.fromkeys(report.node for report in failed))
     databases = " and ".join(dict.fromkeys(report.database.value for report in failed))
-    return Check(
+    finding = Check(
         EXEC_FAILED,
         REFUSED,
         f"the state of {databases} on {nodes} is unknown because exec failed",
@@ -79,3 +69,12 @@ def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
         (kubectl.in_pod(view, failed[0].node, "true"),),
         tuple(f"{report.database} server on {report.node}: {report.error}" for report in failed),
     )
+    # A member whose Node was deleted is named by its address.
+    node = view.node(failed[0].node) or Node(failed[0].node, failed[0].node, ready=False)
+    if node.ready and not is_kubelet_stopped(failed[0].error):
+        return finding
+    seen = f"{databases} on {nodes} cannot be queried, because the kubelet does not respond"
+    is_voting = all(report.node in map(view.name_at, find_unqueried_voters(view, report.database)) for report in failed)
+    seen += "; the other members still hear from these servers" if is_voting else "; these servers may still be running"
+    todo, commands = advise_kubelet_restart(view, node)
+    return replace(finding, seen=seen, todo=todo, commands=commands)

@@ -17,6 +17,7 @@ from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis._failing_pods import with_cause
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
 from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
@@ -267,12 +268,16 @@ def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
         else:
             seen = f"the {database} leader is unknown to {name}, and the status of {names} is missing"
             evidence = f"{database} status of {name}: Leader: unknown"
+        todo, commands = "", tuple[str, ...]()
+        if leader is not None and leader.node is not None and not leader.node.ready:
+            todo, commands = advise_kubelet_restart(view, leader.node)  # The query would fail.
+        elif view.unknown:  # With cluster access, ovnswap has already queried the other servers.
+            todo, commands = request_output(), (command,)
         yield Observation(
             seen,
             "only the leader reports which members are caught up and whether a membership change is pending",
-            # With cluster access, ovnswap has already queried the other servers.
-            request_output() if view.unknown else "",
-            (command,) if view.unknown else (),
+            todo,
+            commands,
             (evidence,),
             databases=(database.value,),
         )

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
@@ -67,7 +69,7 @@ def detect_dead_drained_node(view: ClusterView, files: Files) -> Iterator[Check]
         if view.leader(database) is None:
             return
         for server in configured_servers(view, database):
-            dead = server.node is not None and not server.node.ready and not server.is_participating
+            dead = server.node is not None and not server.node.ready and not _is_voting(view, server)
             if dead and (server.pod is None or server.pod.terminating):
                 down.setdefault(server.name, []).append(server)
     for pod, (name, servers) in zip(waiting, down.items(), strict=False):
@@ -147,24 +149,27 @@ def detect_member_not_in_node_ips(view: ClusterView, files: Files) -> Iterator[C
 # -- Members whose servers respond although their node or pod is unavailable --
 
 
+def _is_voting(view: ClusterView, server: ConfiguredServer) -> bool:
+    return server.is_participating or server.host in find_unqueried_voters(view, server.database)
+
+
 def _responsive_member_nodes(view: ClusterView) -> Iterator[Node]:
-    """Yield the nodes of members whose configured servers all respond."""
+    """Yield the nodes of members whose configured servers all respond, either to a query or to their peers."""
     by_database = [{server.host: server for server in configured_servers(view, database)} for database in DATABASES]
     for node in view.nodes:
         servers = [by_host[node.address] for by_host in by_database if node.address in by_host]
-        if servers and all(server.is_participating for server in servers):
+        if servers and all(_is_voting(view, server) for server in servers):
             yield node
 
 
-@condition("node-silent", suppressed_ids=("PODS",))
+@condition("node-silent", suppressed_ids=("ALIVE", "PODS", "no-pod"))
 def detect_unresponsive_node(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _responsive_member_nodes(view):
         if not node.ready:
             yield Observation(
                 f"member {node.name} is NotReady, but its database servers still respond",
                 "Kubernetes cannot replace the pod on this node, so a rollout would hang",
-                f"check the kubelet on {node.name} (systemctl status kubelet), or reboot the node",
-                (f"kubectl describe node {word(node.name)}",),
+                *advise_kubelet_restart(view, node),
                 (f"node {node.name}: not Ready",),
                 (node.address,),
             )

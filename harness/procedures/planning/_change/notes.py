@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from harness.cluster import ClusterView, Node, placement
+from harness.cluster import DATABASES, ClusterView, Node, placement
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.health import margin
 from harness.procedures.planning import lookup
 from harness.procedures.planning._change.nodes import Change, is_alive
@@ -27,6 +28,8 @@ def explain_order(view: ClusterView, change: Change, best: ChosenOrder) -> str:
         return f"{old.name} is already removed from Raft: {remaining_work}"
     if not is_alive(view, old):
         reason = f"{old.name} is down in at least one database"
+        if all(old.address in find_unqueried_voters(view, database) for database in DATABASES):
+            reason = f"{old.name} cannot be queried (it still votes, but the plan does not rely on that)"
         if adds_node:
             return f"remove first, because {reason} and adding a member first would only raise the quorum"
         return f"kick first, because {reason} and its pod would block the rollout"

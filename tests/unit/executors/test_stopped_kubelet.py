@@ -1,0 +1,78 @@
+"""Tests that the simulated labs fail every request that needs a stopped kubelet, and no other request."""
+
+from contextlib import closing
+
+import pytest
+
+from harness import scenario
+from harness.cluster import Database
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.tape import Tape
+from tests.support.truth.console import run_command, run_on_node
+from tests.support.truth.lab import Lab
+
+SPEC = ClusterSpec(members=3)
+FIRST, SECOND, THIRD = SPEC.node_names()
+REQUESTS = {
+    "status": lambda lab, node: lab.status_text(Database.SB, node).ok,
+    "command": lambda lab, node: lab.compact_log(Database.NB, node).ok,
+    "northd": lambda lab, node: lab.control_northd(node, "status").ok,
+    "backup": lambda lab, node: lab.backup(Database.NB, node).ok,
+    "configuration": lambda lab, node: bool(lab.configuration(Database.NB, node)),
+    "file check": lambda lab, node: lab.file_damage(Database.NB, node) is not None,
+    "file list": lambda lab, node: lab.files(node).names is not None,
+    "file removal": lambda lab, node: lab.remove_directory(node).ok,
+    "kubectl exec": lambda lab, node: (
+        run_command(lab, f"kubectl exec -n kube-system {lab.view().central_pod(node).name} -- ls /etc/ovn").code == 0
+    ),
+}
+
+
+@pytest.fixture
+def lab():
+    with closing(Lab(SPEC, Tape())) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("name", REQUESTS)
+def test_request_fails_only_while_kubelet_is_stopped(lab, name):
+    assert run_on_node(lab, SECOND, "systemctl stop kubelet").code == 0
+    assert not REQUESTS[name](lab, SECOND)
+    assert REQUESTS[name](lab, THIRD)
+    assert run_on_node(lab, SECOND, "systemctl start kubelet").code == 0
+    assert REQUESTS[name](lab, SECOND)
+    assert [fault.kind for _, fault, _ in lab.fired()] == [FaultKind.KUBELET_STOP, FaultKind.KUBELET_START]
+
+
+def test_crashed_container_restarts_only_after_kubelet_starts(lab):
+    lab.inject(Fault(FaultKind.KUBELET_STOP, (SECOND,)))
+    lab.inject(Fault(FaultKind.CRASH, (SECOND,)))
+    lab.sleep(300)
+    assert lab.machines.hosts[SECOND].server(Database.NB) is None
+    assert lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
+    scenario.wait_until_healthy(lab)
+    assert lab.view().central_pod(SECOND).restarts == 1
+
+
+def test_reboot_starts_stopped_kubelet(lab):
+    assert run_on_node(lab, SECOND, "systemctl stop kubelet && reboot").code == 0
+    assert not lab.inject(Fault(FaultKind.KUBELET_STOP, (SECOND,)))
+    lab.sleep(180)
+    scenario.wait_until_healthy(lab)
+    assert lab.view().node(SECOND).ready
+    assert not lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
+
+
+@pytest.mark.parametrize("is_voting", [True, False])
+def test_restart_of_other_member_violates_p1_only_if_unreachable_member_is_down(lab, is_voting):
+    with scenario.observe(lab) as observation:
+        lab.inject(Fault(FaultKind.KUBELET_STOP, (SECOND,)))
+        if not is_voting:
+            lab.inject(Fault(FaultKind.CRASH, (SECOND,)))
+        lab.sleep(60)
+        lab.delete_pod(lab.view().central_pod(THIRD).name)
+        lab.sleep(60)
+        lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
+    violated = {violation.invariant for violation in scenario.non_exempt_violations(observation.outcome)}
+    assert violated == (set() if is_voting else {"P1"})
