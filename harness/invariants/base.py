@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster._runs.quorum import QuorumSample
+from harness.cluster._runs.symptom import Symptom
 from harness.cluster.client_history import History
 from harness.util.tagged_text import find_tag, keep_tags, tag
 
@@ -136,8 +137,12 @@ class Invariant:
         self._reported_keys.discard(key)
 
     def report_server_violation(self, server: ServerHistory, text: str) -> None:
-        """Report a violation by ``server``, prefixing ``text`` with the server's name."""
-        self.report_violation(keep_tags(f"{server.display_name} {text}", text), server.database)
+        """Report a violation by ``server``, prefixing ``text`` with the server's name.
+
+        Only the server's first violation with each symptom is reported, because it can recur with every log entry.
+        """
+        key = f"{server.database} {server.sid} {find_tag(text, Symptom)}"
+        self.report_violation(keep_tags(f"{server.display_name} {text}", text), server.database, once=key)
 
     # -- Raft events ----------------------------------------------------------------------------------------------
 

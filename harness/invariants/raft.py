@@ -38,7 +38,8 @@ class ElectionSafety(Invariant):
                     self._report_two_leaders(database, status.term, first, status.server_id)
 
     def _report_two_leaders(self, database: Database, term: int, first: str, second: str) -> None:
-        self.report_violation(f"{database} had two leaders in term {term}: {first[:4]} and {second[:4]}", database)
+        text = f"{database} had two leaders in term {term}: {first[:4]} and {second[:4]}"
+        self.report_violation(text, database, once=f"{database} {second[:4]}")
 
 
 class OneVote(Invariant):
@@ -76,7 +77,7 @@ class OneVote(Invariant):
         first = self._first_votes.setdefault((database, sid, term), vote)
         if first[:4] != vote[:4]:
             text = f"{database} server {sid[:4]} on {node} voted for {first[:4]} and for {vote[:4]} in term {term}"
-            self.report_violation(text, database)
+            self.report_violation(text, database, once=f"{database} {sid}")
 
 
 class LogMatching(Invariant):
@@ -173,10 +174,8 @@ class StateMachineSafety(Invariant):
     source = "Raft, figure 3.2 (State Machine Safety); etcd and CCF: LogInv"
 
     def on_conflict(self, server: ServerHistory, index: int, term: int, known: int) -> None:
-        text = (
-            f"{server.display_name} committed entry {index} with term {term}, but another server committed term {known}"
-        )
-        self.report_violation(text, server.database, once=f"{server.database} {server.sid}")
+        text = f"committed entry {index} with term {term}, but another server committed term {known}"
+        self.report_server_violation(server, text)
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if index <= server.commit:

@@ -57,7 +57,7 @@ class ModelValidity(Invariant):
 
     def on_strange(self, server: ServerHistory, text: str) -> None:
         if server.source.node not in self.context.forgetful:  # A full disk leaves gaps in a file.
-            self.report_violation(f"{server.display_name}: {text}", server.database)
+            self.report_violation(f"{server.display_name}: {text}", server.database, once=server.display_name)
 
     def at_end(self, end: EndState) -> Iterable[str]:
         already_reported = self.context.broken_raft
