@@ -176,8 +176,9 @@ def _observe(
 
 def _wait_for_first_row(session: ScenarioExecutor, client: Client, plan: Plan | None) -> None:
     assert session.before is not None
-    if plan is None and not all(map(session.before.leader, DATABASES)):
-        return  # The incident has already started, so no row can arrive.
+    is_broken = bool(session.monitor.context.divided) or not all(map(session.before.leader, DATABASES))
+    if plan is None and is_broken:
+        return  # The incident has already started, so a row may never arrive.
     reason = "ovn-northd to write a row to sb"
     session.inner.wait(lambda: client.history().acknowledged(Database.SB), NORTHD_TIMEOUT, reason)
 
@@ -228,6 +229,6 @@ def _classify_conditions(session: ScenarioExecutor, *, had_faults: bool) -> RunC
     assert session.before is not None
     if any(session.before.leader(database) is None for database in DATABASES):
         return RunConditions.NO_QUORUM
-    if session.monitor.context.waived:
+    if session.has_accepted_outage:
         return RunConditions.STALL_ACCEPTED
     return RunConditions.FAULTS if had_faults else RunConditions.NO_FAULTS

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from _ovnswap_pytest import _step_times
+from harness._scenario.waits import has_recovered
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
@@ -75,6 +76,9 @@ class ScenarioExecutor(MonitoredExecutor):
             self.monitor.context.hear = lambda at, message: recorder.record_event(at, MarkKind.BAD, message)
             current_log().build_timeline = self._build_timeline
         self.worst = 99
+        self.has_accepted_outage = self.monitor.context.waived
+        """Whether one of the plans so far was allowed to lose quorum."""
+        self._is_plan_waiving = self.monitor.context.waived
         self.defers_ovs_restart = False
         """Whether one of the plans so far has deferred the update of ovs-ovn."""
         self.quorum_losses: list[QuorumLoss] = []
@@ -100,11 +104,14 @@ class ScenarioExecutor(MonitoredExecutor):
         before = context.leaves, context.comes, context.gated
         context.leaves, context.comes, context.gated = planned.leaves, planned.comes, planned.gated
         context.waived |= planned.waived  # The restarts that the plan has started may outlast it.
+        self.has_accepted_outage |= planned.waived
+        was_waiving, self._is_plan_waiving = self._is_plan_waiving, planned.waived
         self.defers_ovs_restart |= plan.defers_ovs_restart
         try:
             yield
         finally:
             context.leaves, context.comes, context.gated = before
+            self._is_plan_waiving = was_waiving
             if self.procedure == OBSERVED:  # Later changes come from the scenario's own code.
                 self._step = 0, "outside a plan"
                 self.trace.leave_step()
@@ -119,9 +126,15 @@ class ScenarioExecutor(MonitoredExecutor):
         with self._lock:
             outer, self._changing_thread = self._changing_thread, threading.get_ident()
             try:
+                self._end_expired_waiver()
                 return super().perform(action)
             finally:
                 self._changing_thread = outer
+
+    def _end_expired_waiver(self) -> None:
+        """Check quorum again if the plan that accepted an outage has ended, and the cluster has recovered from it."""
+        if self.monitor.context.waived and not self._is_plan_waiving and has_recovered(self.view()):
+            self.monitor.context.waived = False
 
     def view(self) -> ClusterView:
         with self._lock:
@@ -139,7 +152,9 @@ class ScenarioExecutor(MonitoredExecutor):
         """Do not blame the scenario's changes for a quorum loss that ``faults`` explain."""
         assert self.before is not None
         names = {name for fault in faults if fault.kind not in CLEARING_FAULTS for name in fault.nodes}
-        self.monitor.context.forgiven |= {node.address for node in self.before.nodes if node.name in names}
+        context, hosts = self.monitor.context, {node.address for node in self.before.nodes if node.name in names}
+        context.awaiting_fault |= hosts - context.forgiven
+        context.forgiven |= hosts
 
     def note_progress(self, progress: Progress) -> None:
         """Remember the current step, so that a quorum loss can name it."""

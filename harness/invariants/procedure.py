@@ -284,6 +284,14 @@ class WorstMargin(Invariant):
         running = sample.running.intersection(*others)
         self._running_since = {host: self._running_since.get(host, sample.at) for host in running}
 
+    def _is_faulty(self, host: str, at: float) -> bool:
+        context = self.context
+        has_started = any(start <= at for start in context.fault_history.list_times(host))
+        # On a real backend, a poll can see the effect of a fault before the lab has recorded it.
+        if context.ordered and host in context.awaiting_fault and not has_started:
+            return False
+        return not self._has_recovered(host)
+
     def _has_recovered(self, host: str) -> bool:
         recovered_at = self._recovered_at.get(host)
         return recovered_at is not None and all(at < recovered_at for at in self.context.fault_history.list_times(host))
@@ -306,7 +314,7 @@ class WorstMargin(Invariant):
         """Record a quorum loss, and report a violation if the procedure caused it."""
         message = f"{database} lost quorum ({len(up & set(members))} of {len(members)} servers running)"
         self.context.hear(at, tag(message, Outage.NO_QUORUM))
-        faulty = frozenset(host for host in self.context.forgiven if not self._has_recovered(host))
+        faulty = frozenset(host for host in self.context.forgiven if self._is_faulty(host, at))
         without_faulty = Standing(members, frozenset(members) - faulty)
         if without_faulty.margin < 0 or Standing(members, up | faulty).margin >= 0:
             self.excused.add(database)

@@ -61,6 +61,8 @@ class RunContext:
 
     A host stays in this set after it has recovered, but then no longer explains a quorum loss.
     """
+    awaiting_fault: set[str] = field(default_factory=set, kw_only=True)
+    """The hosts that are in ``forgiven`` only because a scenario has requested a fault, which may come much later."""
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)

@@ -1,13 +1,16 @@
 """Tests that ``observe`` passes only if its faults and deletions had an effect, and that exemptions are narrow."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
 
 import pytest
 
 from harness import Fault, FaultKind, Plan, create_cluster, procedures, run, scenario
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import FaultPlan, TimedFault
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
+from harness.cluster.view import Versions
 from harness.procedures import steps
 from tests.support.messages import mentions
 from tests.support.views import names_of
@@ -17,7 +20,7 @@ A, B, C, SPARE = names_of(4)
 
 @pytest.fixture
 def cluster():
-    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=TODAY))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=Versions((1, 36), "v1.16.2", "3.5.4")))) as lab:
         yield lab
 
 
@@ -128,7 +131,7 @@ def test_python_error_in_block_gets_no_cause(cluster):
     assert ("caused by" in note, "fix:" in note, CENTRAL in note) == (False, False, True)
 
 
-# -- The exemptions in docs/reference/properties.md --
+# -- The limits of exemptions. test_exemptions.py covers each row of their table. --
 
 
 @pytest.mark.parametrize(
@@ -156,53 +159,36 @@ def test_fault_exempts_quorum_loss_until_node_has_recovered(cluster, fault, endi
     assert ("P2" not in list_violated(observation)) is is_exempt
 
 
-@pytest.mark.parametrize(("pause", "is_exempt"), [(60, True), (500, False)])
-def test_quorum_loss_from_faults_exempts_only_losses_shortly_afterwards(cluster, pause, is_exempt):
+@pytest.mark.parametrize(("delay", "is_exempt"), [(1, True), (400, False)])
+def test_scheduled_fault_exempts_quorum_loss_only_once_it_has_started(cluster, delay, is_exempt):
     with scenario.observe(cluster, settle=False) as observation:
-        inject(cluster, FaultKind.CRASH, B, C)
-        cluster.sleep(pause)
-        cluster.delete_pods(CENTRAL)
+        cluster.arm(FaultPlan((TimedFault(delay, Fault(FaultKind.CRASH, (C,))),)))
+        cluster.sleep(40)
+        for node in (B, C):
+            delete_pod_on(cluster, node)
         cluster.sleep(10)
+    assert observation.outcome.worst_margin < 0
     assert ("P2" not in list_violated(observation)) is is_exempt
 
 
-@pytest.mark.parametrize(("pause", "is_exempt"), [(10, True), (25, False)])
-def test_step_without_precondition_has_time_to_notice_fault(cluster, pause, is_exempt):
+def test_failure_has_one_line_per_property_and_server(cluster, monkeypatch):
+    monkeypatch.setattr(cluster, "fired", tuple)  # Hide the fault, so that S9 applies to every entry.
     with scenario.observe(cluster, settle=False) as observation:
-        cluster.arm(FaultPlan((TimedFault(2, Fault(FaultKind.NODE_DOWN, (B,))),)))
-        observation.run(
-            Plan("", "drill", None, None, (steps.Sleep(pause), steps.DeletePod(C, cluster.spec.address(C))))
-        )
-    during_run = {violation.invariant for violation in observation.outcome.monitor.violations}
-    assert ("P1" not in during_run) is is_exempt
+        inject(cluster, FaultKind.DISK_FULL, B)
+        cluster.sleep(90)
+    with pytest.raises(AssertionError) as raised:
+        scenario.assert_end(observation.outcome)
+    lines = str(raised.value).splitlines()
+    assert sum(line.startswith("  S9: ") for line in lines) == len(DATABASES)
+    assert len(lines) < 20
 
 
-DISK_FAULTS = {
-    "full": ("S9", (FaultKind.DISK_FULL, 30, FaultKind.MEND)),
-    "reverted": ("S9", (FaultKind.KEEP_COPY, 30, FaultKind.STALE_DISK)),
-    "ignored syncs": ("S9", (FaultKind.FORGET, "election", FaultKind.NODE_DOWN, FaultKind.NODE_UP, FaultKind.MEND)),
-    "wiped": ("P6", (FaultKind.NODE_DOWN, FaultKind.WIPE, FaultKind.NODE_UP, 60)),
-}
-"""The property that each sequence of faults and pauses would violate without its exemption."""
-
-
-@pytest.mark.parametrize("is_fault_known", [True, False])
-@pytest.mark.parametrize("name", DISK_FAULTS)
-def test_loss_of_state_is_exempt_only_after_disk_fault(cluster, name, is_fault_known, monkeypatch):
-    """A lab that hides its faults stands for a server that loses its state on a healthy disk."""
-    if not is_fault_known:
-        monkeypatch.setattr(cluster, "fired", tuple)
-    violated, sequence = DISK_FAULTS[name]
-    with scenario.observe(cluster, settle=False) as observation:
-        for item in sequence:
-            if isinstance(item, FaultKind):
-                inject(cluster, item, C)
-            elif item == "election":
-                scenario.target(cluster, "first")
-            else:
-                cluster.sleep(item)
-        cluster.sleep(60)
-    assert (violated not in list_violated(observation)) is is_fault_known
+def test_drill_with_full_disk_passes(cluster):
+    with scenario.observe(cluster) as observation:
+        inject(cluster, FaultKind.DISK_FULL, B)
+        cluster.sleep(45)
+        inject(cluster, FaultKind.MEND, B)
+    scenario.assert_end(observation.outcome)
 
 
 def test_power_failure_of_every_member_violates_no_raft_property(cluster):
@@ -210,3 +196,22 @@ def test_power_failure_of_every_member_violates_no_raft_property(cluster):
         inject(cluster, FaultKind.NODE_DOWN, A, B, C)
         inject(cluster, FaultKind.NODE_UP, A, B, C)
     scenario.assert_end(observation.outcome)
+
+
+@pytest.mark.parametrize("caller", ["saved method", "wait condition", "thread", "step"])
+def test_indirect_deletion_of_member_file_violates_p5(cluster, caller):
+    delete = partial(cluster.remove_directory, B, ("ovnsb_db.db",))
+
+    class _Delete(steps.Sleep):
+        def act(self, executor, view):
+            delete()
+
+    with scenario.observe(cluster, settle=False) as observation, ThreadPoolExecutor(1) as pool:
+        callers = {
+            "saved method": delete,
+            "wait condition": lambda: cluster.wait(delete, 5, "the deletion"),
+            "thread": lambda: pool.submit(delete).result(),
+            "step": lambda: observation.run(Plan("", "drill", None, None, (_Delete(1),))),
+        }
+        callers[caller]()
+    scenario.assert_violates(observation.outcome, "P5")
