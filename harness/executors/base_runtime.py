@@ -19,6 +19,7 @@ from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock, ProbeKind, Timer
 from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, Database
+from harness.cluster._runs.pod_stops import LeaderCheckerExit
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
 from harness.cluster.problem_tags import ProblemKind
@@ -353,7 +354,8 @@ class BaseRuntime(ABC, Generic[M, C]):
     def _exit_fatally(self, pod: Pod, reason: str) -> None:
         container = self._running_container(pod)
         if container is not None:
-            self._log_action(f"{container.machine.name}: the leader checker ends its pod: {reason}")
+            description = f"{container.machine.name}: the leader checker ends its pod: {reason}"
+            self._log_action(tag(description, LeaderCheckerExit(container.machine.address)))
             container.crash(0)  # The start script's trap changes every exit code to 0, even after a fatal error.
 
     def _write_headers(self, pod: Pod) -> None:

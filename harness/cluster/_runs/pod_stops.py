@@ -34,3 +34,9 @@ def read_pod_stops(executor: object) -> Sequence[PodStop] | None:
     """
     read: Callable[[], Sequence[PodStop] | None] | None = getattr(executor, "pod_stops", None)
     return read() if read is not None else None
+
+
+class LeaderCheckerExit(NamedTuple):
+    """The tag of the lab's event in which Kube-OVN's leader checker ends the container on ``host``."""
+
+    host: str
