@@ -9,6 +9,7 @@ from typing import TypeVar
 from harness.cluster import ClusterView
 from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.raft_events import RaftEvent
+from harness.invariants._raft_anomalies import AnomalyLog
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation
 from harness.invariants.ghost_state import RAFT_EVENT_KINDS
@@ -30,6 +31,7 @@ class Monitor:
         self.violations: list[Violation] = []
         self.properties = tuple(kind(self.context, self._record_violation) for kind in properties)
         self.context.chronicle.hooks = {kind: self._find_hooks(f"on_{kind}") for kind in RAFT_EVENT_KINDS}
+        self.anomalies = AnomalyLog(self.context)
         self._view_hooks = self._find_hooks("on_look")
         self._status_hooks = self._find_hooks("on_status")
         self._quorum_hooks = self._find_hooks("on_quorum")

@@ -1,4 +1,7 @@
-"""Find the known OVS bug that caused a failed run, by repeating the run on the release that fixed the bug."""
+"""Check whether a failed run with the symptom of a known OVS bug passes on the release that fixed the bug.
+
+The bugs and their links come from :mod:`harness.runner._explain.known_issues`, which needs no second run.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +14,23 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
+from harness.runner._explain.known_issues import (
+    LEFT_TOO_EARLY,
+    PRE_VOTE_COUNTED,
+    STUCK_JOINING,
+    KnownIssue,
+    parse_ovs_release,
+)
 
 WRONG_LEADER_INVARIANTS = frozenset(("S1", "S5", "S6", "S17", "S18", "P14"))
 """The invariants that a leader violates if it was elected without a majority of real votes."""
 
-SYMPTOMS: dict[str, Callable[[RunSummary], bool]] = {
-    "af5a99737": lambda run: run.verdict is Verdict.STUCK and bool(run.case.new_node),
-    "9d15da43b": lambda run: run.ends_without_quorum and run.case.wanted.procedure == ProcedureName.SCRIPT,
-    "5f12cd410": lambda run: not WRONG_LEADER_INVARIANTS.isdisjoint(violated_invariants(run)),
+SYMPTOMS: dict[KnownIssue, Callable[[RunSummary], bool]] = {
+    STUCK_JOINING: lambda run: run.verdict is Verdict.STUCK and bool(run.case.new_node),
+    LEFT_TOO_EARLY: lambda run: run.ends_without_quorum and run.case.wanted.procedure == ProcedureName.SCRIPT,
+    PRE_VOTE_COUNTED: lambda run: not WRONG_LEADER_INVARIANTS.isdisjoint(violated_invariants(run)),
 }
-"""The symptom of each simulated bug, by the commit that fixed it. Only a script can run ``cluster/leave``."""
+"""The symptom of each simulated bug. Only a script can run ``cluster/leave``."""
 
 
 def explain_ovs_bug(failed: RunSummary, run: Callable[[Case], RunSummary] = single_run.run) -> str:
@@ -32,21 +42,21 @@ def explain_ovs_bug(failed: RunSummary, run: Callable[[Case], RunSummary] = sing
     if not failed.has_failed:
         return ""
     spec = failed.case.spec
-    parts = spec.versions.ovs.split(".")
-    if not all(part.isdigit() for part in parts):
+    if (installed := parse_ovs_release(spec.versions.ovs)) is None:
         return ""  # The development version has all fixes.
-    major, minor, patch = (*map(int, parts), 0)[:3]
+    major, minor, patch = installed
+    links = {issue.ovs_commit: issue.link for issue, has_symptom in SYMPTOMS.items() if has_symptom(failed)}
     for bug in OVS_BUGS:
-        if bug.commit not in SYMPTOMS or not SYMPTOMS[bug.commit](failed):
+        if bug.commit not in links:
             continue
         fixed = next((release for release in bug.fixed if release[:2] == (major, minor)), None)
-        if fixed is None or not is_affected((major, minor, patch), bug):
+        if fixed is None or not is_affected(installed, bug):
             continue
         fixed_release = ".".join(map(str, fixed))
         fixed_spec = replace(spec, versions=replace(spec.versions, ovs=fixed_release))
         if run(replace(failed.case, spec=fixed_spec)).verdict in (Verdict.DONE, Verdict.REFUSED):
             return (
                 f"in OVS {major}.{minor}.{patch}, {bug.words} (fixed in openvswitch/ovs {bug.commit}); "
-                f"this run passes with --ovs {fixed_release}"
+                f"this run passes with --ovs {fixed_release} ({links[bug.commit]})"
             )
     return ""

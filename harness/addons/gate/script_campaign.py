@@ -23,6 +23,7 @@ from harness.addons.gate._scripts.bash_check import (
     serialize_bash_check,
 )
 from harness.addons.gate._scripts.bash_comparison import HAS_PLACEHOLDERS, check_against_bash
+from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._scripts.node_discovery import check_initial_faults, discover_cluster
 from harness.addons.gate._scripts.summary import summarize_script_run
@@ -496,8 +497,10 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
     summary = summarize_script_run(case, result)
     code = ExitCode.FAILED if summary.reasons else ExitCode.OK
     if form == "json":
+        summary = replace(summary, explanation=explain_script_failure(result))
         return dump(summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
+    report += _format_known_issue(result)
     report += format_run_restarts(summary.switch_restarts)
     if script.stubs:
         report.append(describe_stubs(script.stubs))
@@ -524,6 +527,7 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     report += [f"BROKEN:  {clean(fault)}" for fault in baseline.verdict[1]]
     if baseline.verdict[1]:
         report += [
+            *_format_known_issue(baseline),
             "         no faults were injected, because the fault-free run failed",
             "output:",
             *_output_tail(baseline),
@@ -551,7 +555,12 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         report.append(
             f"BROKEN:  {replay} {hit}: {f'line {result.line}: ' if result.line else ''}{clean(result.failures[0])}"
         )
+        report += _format_known_issue(result)
     return report
+
+
+def _format_known_issue(result: ScriptRun) -> list[str]:
+    return [f"known:   {issue}"] if (issue := result.known_issue) else []
 
 
 def _format_stub_advice(result: ScriptRun) -> list[str]:
@@ -595,6 +604,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
             "exitCode": tried.calm.code,
             "changes": len(tried.calm.changes),
             "broken": list(tried.calm.verdict[1]),
+            "knownIssue": tried.calm.known_issue or None,
         },
         "exposure": exposure_data(
             measure_script_exposure(tried.calm), _measure_failure_cost(tried), lambda case: f"--at {case.hits[0]}"
@@ -605,7 +615,12 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "branches": [asdict(finding) for finding in tried.branches],
         "refused": [asdict(command) for command in tried.unsupported_commands],
         "broken": [
-            {"fault": str(hit), "exitCode": result.code, "broken": list(result.failures)}
+            {
+                "fault": str(hit),
+                "exitCode": result.code,
+                "broken": list(result.failures),
+                "knownIssue": result.known_issue or None,
+            }
             for hit, result in tried.failed_runs
         ],
     }

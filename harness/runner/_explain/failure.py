@@ -14,18 +14,17 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import ProblemKind, SetBy
 from harness.errors import Refused, WaitTimeout
-from harness.executor import Capability, EventLog, find_optional_method
+from harness.executor import EventLog, find_optional_method
 from harness.invariants import Violation
 from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
-from harness.invariants.raft import OneClusterId
 from harness.procedures._custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps._command import CommandFailed
 from harness.runner._explain import remedies
 from harness.runner._explain.causes import REPORTING_DELAY, Cause, CauseFinder, Event
-from harness.runner._explain.known_issues import find_known_issue
+from harness.runner._explain.known_issues import find_known_issues
 from harness.runner._explain.remedies import Remedy
 from harness.runner._explain.stalls import find_longest_stall
 from harness.runner._explain.trace import Change, RunTrace, Stop
@@ -61,19 +60,7 @@ class FailureExplainer:
         read_lab_events = find_optional_method(observer.lab, EventLog.told)
         lab_events = read_lab_events() if read_lab_events is not None else ()
         self._lab_events = [event for event in lab_events if event[0] >= self._trace.started]
-        self._known_issue = self._find_known_issue(observer)
-
-    def _find_known_issue(self, observer: Observer) -> str:
-        if observer.last is None or Capability.FAULTS not in observer.lab.capabilities:
-            return ""
-        return find_known_issue(
-            [(at, fault) for at, fault, had_effect in observer.lab.fired() if had_effect],
-            self._samples,
-            observer.last,
-            departing=self._departing,
-            had_lone_leader=self._trace.had_lone_leader,
-            has_second_cluster=any(violation.invariant == OneClusterId.id for violation in observer.monitor.violations),
-        )
+        self._known_issues = find_known_issues(observer)
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
         """Explain the worst of ``violations``, or else the step that did not finish, or else the first end problem.
@@ -164,7 +151,7 @@ class FailureExplainer:
         cause = self._causes.explain_quorum_loss(loss)
         if recovered_at is None:
             cause = self._causes.add_misplaced_pod(cause, loss, self._ended)
-        return self._add_stops(self._assemble(problem, cause, loss.at), since=loss.at)
+        return self._add_stops(self._assemble(problem, cause, loss.at, loss=loss), since=loss.at)
 
     def _explain_stop(self, stop: Stop) -> Explanation:
         if isinstance(last_error := self._trace.stops[-1].error, StepsNotRun):
@@ -249,7 +236,7 @@ class FailureExplainer:
             return cause
         return Cause(kick, events=(self._causes.describe(kick), *cause.events), remedy=remedies.UPDATE_LIST_BEFORE_KICK)
 
-    def _assemble(self, problem: str, cause: Cause, until: float) -> Explanation:
+    def _assemble(self, problem: str, cause: Cause, until: float, *, loss: QuorumSample | None = None) -> Explanation:
         cause = self._add_lab_events(cause, until)
         step = cause.change.step if cause.change is not None else None
         other_cause = ""
@@ -265,9 +252,10 @@ class FailureExplainer:
         if cause.remedy is not None and not is_foreign:
             remedy = self._adapt_to_joining_node(cause.remedy, cause.change) if self._joining else cause.remedy
             fix = remedy.format_for_python() if self._names_step_classes else remedy.text
+        known_issue = self._known_issues.describe(loss)
         reference = step.reference if step is not None else None
         return Explanation(
-            problem, reference, other_cause, select_events(cause.events), fix=fix, known_issue=self._known_issue
+            problem, reference, other_cause, select_events(cause.events), fix=fix, known_issue=known_issue
         )
 
     def _adapt_to_joining_node(self, remedy: Remedy, change: Change | None) -> Remedy:

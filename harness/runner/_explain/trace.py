@@ -6,13 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from harness.cluster import ClusterView
+from harness.cluster import DATABASES, ClusterView
 from harness.cluster._runs.explanation import StepReference
 from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.steps import Step
-from harness.runner._explain.known_issues import has_lone_leader
 from harness.runner._explain.stalls import find_unlisted_leader
 from harness.runner.runner import Progress, ProgressCallback
 
@@ -55,6 +54,19 @@ class Stop:
     error: OvnswapError
     step: StartedStep | None
     view: ClusterView | None
+
+
+def _has_lone_leader(view: ClusterView) -> bool:
+    """Return whether a leader lists only itself, while another server of its cluster lists it among several."""
+    for database in DATABASES:
+        for _, leader in view.leaders(database):
+            if len(leader.servers) != 1:
+                continue
+            peers = (status for _, status in view.statuses(database) if status.cluster_id == leader.cluster_id)
+            listed = (entry.sid4 for status in peers if len(status.servers) > 1 for entry in status.servers)
+            if leader.server_id[:4] in listed:
+                return True
+    return False
 
 
 class RunTrace:
@@ -120,7 +132,7 @@ class RunTrace:
         if view.at < self._next_leader_check:
             return
         self._next_leader_check = view.at + LEADER_CHECK_INTERVAL
-        self.had_lone_leader = self.had_lone_leader or has_lone_leader(view)
+        self.had_lone_leader = self.had_lone_leader or _has_lone_leader(view)
         if (node := find_unlisted_leader(view)) is not None:
             self.unlisted_leaders.append((view.at, node))
 

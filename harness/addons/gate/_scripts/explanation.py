@@ -25,7 +25,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     The events name the script's lines. The explanation has no cause, because the gate reports that line separately.
     """
     if (blame := run.blame) is None:
-        return None
+        return Explanation(run.verdict[1][0], known_issue=run.known_issue) if run.known_issue else None
     problem, events, remedy = blame.failure, blame.events, blame.remedy
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
@@ -39,7 +39,8 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     selected = select_events(events)
     if blame.request is not None and (change := (blame.request.at, describe_change(blame.request))) not in selected:
         selected = tuple(sorted([change, *selected], key=lambda event: event[0]))  # Later events must not displace it.
-    return Explanation(problem, events=selected, fix=remedy.text if remedy is not None else "")
+    fix = remedy.text if remedy is not None else ""
+    return Explanation(problem, events=selected, fix=fix, known_issue=run.known_issue)
 
 
 def _has_deleted_database_after_kick(run: ScriptRun) -> bool:

@@ -75,6 +75,7 @@ from harness.rehearsal.verdict import (
     give_verdict,
     is_safety_violation,
 )
+from harness.runner._explain.known_issues import KnownIssues, find_known_issues
 from harness.runner._explain.remedies import KICK_FROM_BOTH
 from harness.runner._explain.stalls import find_longest_stall
 from harness.tape import Tape
@@ -186,6 +187,16 @@ class ScriptRun:
     """The output up to the last change before a safety violation. None if there was no violation, or with a fault."""
     failed_command: RecordedRequest | None = None
     """The command or check that made the script exit with an error. Only the interpreter knows it."""
+    known_issues: KnownIssues = field(default_factory=KnownIssues, repr=False, compare=False)
+    """The documented upstream bugs and limits that the run's events match, even if the run passed."""
+
+    @property
+    def known_issue(self) -> str:
+        """The description of the documented bug or limit that matches the run's failure, or ""."""
+        if not self.has_harmed_cluster and self.stall is None:
+            return ""
+        blame = self.blame
+        return self.known_issues.describe(blame.loss if blame is not None else None)
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -761,6 +772,7 @@ class _RunSupervisor:
             missing_programs=tuple(change_log.missing_programs),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
+            known_issues=find_known_issues(practice.observer),
             output_before_damage=self._output_before_damage if not hits and self._has_safety_violation() else None,
         )
 
