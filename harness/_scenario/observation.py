@@ -132,6 +132,8 @@ def _observe(
         client.start()
         try:
             _wait_for_first_row(session, client, plan)
+            # A lab reports only the servers that it has seen running, and the block may stop one before its first poll.
+            session.observer.catch_up()
             started = executor.now()
             with calls.observed():
                 is_in_block = True

@@ -160,7 +160,7 @@ def lose_quorum_after_crash(lab, is_exempt, *, crashed, stopped):
     return list_violated(run.outcome)
 
 
-def lose_state(lab, is_exempt, *, sequence):
+def lose_state(lab, is_exempt, *, sequence=(), initial_fault=None):
     """Apply faults, pauses and actions to C. A fault that the lab reports for another node must not exempt C."""
     if not is_exempt:
         fired = lab.cluster.fired
@@ -169,6 +169,8 @@ def lose_state(lab, is_exempt, *, sequence):
             return tuple((at, Fault(fault.kind, (SPARE,)), had_effect) for at, fault, had_effect in fired())
 
         lab.monkeypatch.setattr(lab.cluster, "fired", report_for_spare)
+    if initial_fault is not None:
+        lab.inject(initial_fault, C)
     with lab.observe() as run:
         for item in sequence:
             if isinstance(item, FaultKind):
@@ -381,7 +383,8 @@ ROWS = (
             "wiped": ("P6", disk_drill(FaultKind.WIPE, *REBOOT)),
             "damaged": ("P6", disk_drill(FaultKind.NB_DAMAGED, *REBOOT)),
             "reverted": ("S9", disk_drill(FaultKind.KEEP_COPY, 30, FaultKind.STALE_DISK)),
-            "full": ("S9 M1", disk_drill(FaultKind.DISK_FULL)),
+            "full": ("S9", disk_drill(FaultKind.DISK_FULL, 20, FaultKind.CRASH, FaultKind.MEND)),
+            "full at start": ("S9 M1", partial(lose_state, initial_fault=FaultKind.DISK_FULL)),
             "lost acknowledgment": (
                 "S7",
                 disk_drill(power_off_other_follower, FaultKind.FORGET, drop_records),

@@ -173,8 +173,8 @@ def test_scheduled_fault_exempts_quorum_loss_only_once_it_has_started(cluster, d
 
 def test_failure_has_one_line_per_property_and_server(cluster, monkeypatch):
     monkeypatch.setattr(cluster, "fired", tuple)  # Hide the fault, so that S9 applies to every entry.
+    inject(cluster, FaultKind.DISK_FULL, B)
     with scenario.observe(cluster, settle=False) as observation:
-        inject(cluster, FaultKind.DISK_FULL, B)
         cluster.sleep(90)
     with pytest.raises(AssertionError) as raised:
         scenario.assert_end(observation.outcome)
