@@ -441,7 +441,8 @@ class FilesAfterRemoval(Invariant):
 
     Deleting a member's files destroys a copy that counts towards quorum, and leaves a stale member. Files that remain
     on a retired node restart the old server when the node is reused. Files that a fault restores after their deletion
-    are exempt.
+    are exempt. So are the files on a node that was NotReady when the guarded procedure finished, because it cannot
+    reach them, and asks the operator to clear them.
     """
 
     id = "P5"
@@ -458,6 +459,11 @@ class FilesAfterRemoval(Invariant):
 
     def begin(self) -> None:
         self._cleared: dict[str, float] = {}
+        self._left_to_operator: set[str] = set()
+
+    def on_ending(self, ending: Ending) -> None:
+        if self.context.gated and ending.how == "done":
+            self._left_to_operator = {node.name for node in ending.view.nodes if not node.ready}
 
     def on_act(self, act: OperatorAction) -> None:
         if act.what != "remove_directory" or not act.is_own:
@@ -487,7 +493,8 @@ class FilesAfterRemoval(Invariant):
             files = end.files.get(name)
             cleared_at = self._cleared.get(name)
             was_restored = cleared_at is not None and self.context.put_back.get(name, -1.0) >= cleared_at
-            if reachable and not was_restored and files is not None and files.databases:
+            is_exempt = was_restored or name in self._left_to_operator
+            if reachable and not is_exempt and files is not None and files.databases:
                 text = f"the removed node {name} still has {', '.join(files.databases)}"
                 problems.append(tag(with_symptom(text, "files left", name), SetBy("remove_directory", name)))
         return problems

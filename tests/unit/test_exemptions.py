@@ -24,8 +24,10 @@ from harness.cluster.view import Versions
 from harness.invariants.actions import AUTOMATION
 from harness.invariants.base import find_invariant_id
 from harness.procedures import steps
+from harness.procedures.diagnosis import findings
 from harness.procedures.guarded import PlanOptions
 from harness.procedures.restore import restore
+from harness.runner.session import end_state
 from tests.support.backups import insert, write_backup
 from tests.support.paths import ROOT
 from tests.support.views import names_of
@@ -288,6 +290,21 @@ def restore_files_of_removed_node(lab, is_exempt):
     return list_violated(scenario.swap(lab.cluster, replace(plan, steps=(*kept, fault))))
 
 
+def leave_files_on_unreachable_node(lab, is_exempt):
+    plan = procedures.guarded.remove(lab.cluster.view(), C)
+    kept = [step for step in plan.steps if not isinstance(step, steps.ClearFiles)]
+    kept += [create_step(partial(lab.inject, FaultKind.KUBELET_STOP, C)), steps.Sleep(90)]
+    kept.append(create_step(partial(lab.inject, FaultKind.KUBELET_START, C)))
+    if not is_exempt:
+        kept.append(steps.Sleep(30))
+    outcome = scenario.swap(lab.cluster, replace(plan, steps=tuple(kept)))
+    lab.cluster.wait(lambda: lab.cluster.view().node(C).ready, 60, "the node to return")
+    assert "FILES" in {check.id for check in findings(lab.cluster.view(), {C: lab.cluster.files(C)})}
+    # A rehearsal reads the end state later than a scenario, when the node is back.
+    end = end_state(lab.cluster, None, retired=(C,))
+    return {violation.invariant for violation in outcome.monitor.at_end(end)}
+
+
 def lose_new_member(lab, is_exempt):
     plan = procedures.guarded.add(lab.cluster.view(), SPARE)
     fault = create_step(partial(lab.inject, FaultKind.NODE_DOWN, SPARE)), steps.Sleep(170 if is_exempt else 190)
@@ -419,6 +436,7 @@ ROWS = (
     Row(
         "P5", "restores files", pin_context("put_back", dict), {"restored files": ("P5", restore_files_of_removed_node)}
     ),
+    Row("P5", "NotReady", pin_context("gated", bool), {"unreachable node": ("P5", leave_files_on_unreachable_node)}),
     Row("P7", "three minutes", pin_context("has_recent_fault", bool), {"lost voter": ("P7", lose_new_member)}),
     Row(
         "P12",
