@@ -20,7 +20,7 @@ from urllib.parse import quote, urlencode
 
 from websocket import ABNF, WebSocket, WebSocketException, WebSocketTimeoutException
 
-from harness.cluster.exec_errors import is_container_stopped
+from harness.cluster.exec_errors import is_container_stopped, is_kubelet_stopped
 from harness.executors.kube.api import ApiRequestError, ApiServerClient, one_line
 
 STDIN, STDOUT, STDERR, STATUS = 0, 1, 2, 3
@@ -28,6 +28,9 @@ PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 
 # Matches the errors for a command that never started. Kubernetes and the container runtimes have no code for that case.
 _NOT_STARTED = re.compile(r"executable file not found|no such file or directory|container not found|not running", re.I)
+
+# A kubelet error quotes the exec URL, whose query has the whole script. It would push the cause out of the message.
+_URL_QUERY = re.compile(r'\?command=[^"\s]*')
 
 _NOT_EXECUTABLE = (126, 127)
 """The shell's exit codes for a program that cannot be executed or is not found."""
@@ -205,8 +208,9 @@ def parse_result(stdout: bytes, stderr: bytes, status: bytes, stream_error: str 
         message = str(cause.get("message", ""))
         if cause.get("reason") == "ExitCode" and message.isdecimal():
             return ExecResult(ExecOutcome.NONZERO, int(message), stdout, stderr, f"exit code {message}")
-    message = one_line(document.get("message") or document.get("reason") or document)
-    verdict = ExecOutcome.NOT_STARTED if _NOT_STARTED.search(message) and not stdout else ExecOutcome.BROKEN
+    message = one_line(_URL_QUERY.sub("", str(document.get("message") or document.get("reason") or document)))
+    was_rejected = _NOT_STARTED.search(message) is not None or is_kubelet_stopped(message)
+    verdict = ExecOutcome.NOT_STARTED if was_rejected and not stdout else ExecOutcome.BROKEN
     return ExecResult(verdict, None, stdout, stderr, message, is_container_stopped(message))
 
 

@@ -1,5 +1,6 @@
-"""Tests that the simulated labs fail every request that needs a stopped kubelet, and no other request."""
+"""Tests for the requests that fail while a kubelet is stopped, in the labs and in the client for real clusters."""
 
+import json
 from contextlib import closing
 
 import pytest
@@ -8,6 +9,7 @@ from harness import scenario
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.executors.kube.pod_exec import parse_result
 from harness.tape import Tape
 from tests.support.truth.console import run_command, run_on_node
 from tests.support.truth.lab import Lab
@@ -76,3 +78,13 @@ def test_restart_of_other_member_violates_p1_only_if_unreachable_member_is_down(
         lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
     violated = {violation.invariant for violation in scenario.non_exempt_violations(observation.outcome)}
     assert violated == (set() if is_voting else {"P1"})
+
+
+@pytest.mark.parametrize(("cause", "may_have_run"), [("connect: connection refused", False), ("unexpected EOF", True)])
+def test_exec_error_keeps_cause_after_long_url(cause, may_have_run):
+    url = f"https://192.0.2.7:10250/exec/kube-system/pod/ovn-central?command=sh&command={'%0Aa' * 500}"
+    message = f'Internal error occurred: error sending request: Post "{url}": dial tcp 192.0.2.7:10250: {cause}'
+    result = parse_result(b"", b"", json.dumps({"status": "Failure", "message": message}).encode())
+    assert result.error.endswith(cause)
+    assert result.query_failed
+    assert result.is_outcome_unknown is may_have_run
